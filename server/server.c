@@ -13,6 +13,7 @@
 #include "base/error.h"
 #include "base/logger.h"
 #include "peer.desc.h"
+#include "replica/view/topic_widths.h"
 #include "replog.desc.h"
 #include "replica/archive/archiver.h"
 #include "replica/repair/aside.h"
@@ -103,7 +104,16 @@ static void on_log_changed(void *user, uint64_t id) {
     kafka_log_changed(user, id);
 }
 
+static void follow_names(struct server *s) {
+    uint64_t n_changes = replica_topic_widths(s->replica)->n_changes;
+    if (n_changes == s->n_name_changes) return;
+    s->n_name_changes = n_changes;
+    access_rename(s);
+    reads_wake_all(s);
+}
+
 static void on_tick(void *user) {
+    follow_names(user);
     forward_tick(user);
     appends_tick(user);
     logins_tick(user);
@@ -466,7 +476,7 @@ void server_stop(struct server *s) {
     replica_drain(s->replica, until_ms - min_u64(until_ms, clock_mono_ms()));
     appends_drain(s);
     forward_drain(s);
-    reads_drain(s);
+    reads_wake_all(s);
     logins_stop(s);
     kafka_drain(s, DRAIN_MS);
     rpc_server_drain(s->rpc, DRAIN_MS);

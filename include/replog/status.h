@@ -63,7 +63,9 @@ typedef enum replog_status {
     X(TRUNCATED, 20, "truncated")                                                                  \
     X(NO_TIMER, 21, "no-timer")                                                                    \
     X(OPEN_TRANSACTION, 22, "open-transaction")                                                    \
-    X(LARGE_VALUE, 23, "large-value")
+    X(LARGE_VALUE, 23, "large-value")                                                              \
+    X(WHOLE_TOPIC, 24, "whole-topic")                                                              \
+    X(LATER_TOMBSTONE, 25, "later-tombstone")
 
 typedef enum replog_cause {
 #define REPLOG_CAUSE_ENUM(name, code, text) REPLOG_CAUSE_##name = code,

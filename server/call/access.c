@@ -11,6 +11,7 @@
 #include "base/hash.h"
 #include "record/topic_names.h"
 #include "server/call/access_impl.h"
+#include "server/call/names.h"
 
 enum { WARY_MS = 1000 };
 
@@ -81,6 +82,24 @@ void access_free(struct server *s) {
     s->access = NULL;
 }
 
+static bool is_renamed(void *user, struct slice log) {
+    return names_stored(user, log).size_bytes < log.size_bytes;
+}
+
+static void rename_locked(struct server *s) {
+    const struct access_rules *rules = s->access->rules;
+    for (size_t i = 0; i < rules->n; i++)
+        if (rules->rules[i].grants && grants_rename(rules->rules[i].grants, is_renamed, s))
+            s->access->version++;
+}
+
+void access_rename(struct server *s) {
+    if (!s->access) return;
+    mutex_lock(&s->access->lock);
+    rename_locked(s);
+    mutex_unlock(&s->access->lock);
+}
+
 /* Returns true if the rules have changed. */
 static bool reload(struct server *s, bool always) {
     struct access *a = s->access;
@@ -100,6 +119,7 @@ static bool reload(struct server *s, bool always) {
     struct access_rules *old = a->rules;
     a->rules = rules;
     a->version++;
+    if (s->replica) rename_locked(s);
     mutex_unlock(&a->lock);
     free_rules(old);
     a->file = read_at;
@@ -436,7 +456,8 @@ static replog_status check_locked(const struct access *a, const struct rpc_call 
     uint64_t index;
     (void)snprintf(name.text, sizeof name.text, "%.*s", (int)log.size_bytes,
                    (const char *)log.data);
-    if (topics_split_name(name.text, &(struct slice){0}, &index) && index > 0)
+    if (topics_split_all(log, &(struct slice){0}) ||
+        (topics_split_name(name.text, &(struct slice){0}, &index) && index > 0))
         (void)snprintf(for_topic, sizeof for_topic, " or \"%s\"",
                        grants_for_partition(method->role, name.text).text);
     return error_set(err, REPLOG_PERMISSION_DENIED,

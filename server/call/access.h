@@ -18,6 +18,8 @@ void access_free(struct server *s);
  * wrong, the old rules stay in force, and the reason is logged once a minute. Returns true if the
  * rights may have changed. Blocks; for the main thread only. Does nothing without TLS. */
 bool access_reload(struct server *s, bool always);
+/* Lets the grants follow a change of the meaning of names (names.h). */
+void access_rename(struct server *s);
 /* Returns true if the last reload has refused the file. For the main thread only. */
 bool access_is_invalid(const struct server *s);
 /* Returns true if a certificate has the role `member`. Only with TLS. */

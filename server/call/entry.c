@@ -10,6 +10,7 @@
 #include "server/call/access.h"
 #include "server/call/calls.h"
 #include "server/call/forward_impl.h"
+#include "server/call/names.h"
 #include "server/call/needs.h"
 #include "server/call/scope.h"
 #include "wire/request.h"
@@ -149,8 +150,10 @@ static void begin(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes
         server_fail(call, &why, e->needs_leader);
         return;
     }
-    if (log.size_bytes > 0) memcpy(p->log, log.data, log.size_bytes);
-    p->log[log.size_bytes] = '\0';
+    const struct slice stored = log.size_bytes ? names_stored(e->s, log) : log;
+    if (stored.size_bytes > 0) memcpy(p->log, stored.data, stored.size_bytes);
+    p->log[stored.size_bytes] = '\0';
+    p->is_renamed = stored.size_bytes < log.size_bytes;
     rpc_call_attach(call, p); /* before the check, so that scope_review cannot miss the call */
     p->is_refused = checks_scope && scope_permit(call, request, log, &err) != REPLOG_OK;
     if (p->is_refused) {

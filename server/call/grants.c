@@ -23,6 +23,7 @@ struct grant {
     struct slice name;
     enum { ONE_NAME, PREFIX, TOPIC } form;
     bool has_escapes; /* it applies only to groups and transactional ids */
+    struct slice log; /* the stored name for `name` */
 };
 
 static void set_pattern(struct grant *g, struct slice pattern, bool is_topic) {
@@ -134,7 +135,8 @@ replog_status grants_parse(const char *value, char grants[GRANTS_BYTES], replog_
 struct grant_text grants_for_partition(enum role level, const char *log) {
     struct grant_text grant;
     struct slice name;
-    bool has_topic = topics_split_name(log, &name, &(uint64_t){0});
+    bool has_topic = topics_split_name(log, &name, &(uint64_t){0}) ||
+                     topics_split_all(slice_of_text(log), &name);
     if (!has_topic) name = slice_of_text(log);
     (void)snprintf(grant.text, sizeof grant.text, "%s %s%.*s", role_name(level),
                    has_topic ? "topic " : "", (int)name.size_bytes, (const char *)name.data);
@@ -164,12 +166,15 @@ static bool take(const char **grants, struct grant *g) {
     size_t n = strcspn(text, " ");
     *grants += n + (text[n] != '\0');
     *g = (struct grant){.level = ROLE_NONE};
-    if (n < 3 || (text[1] != ':' && text[1] != '%')) return true;
+    if (n < 3 || !strchr(":%=", text[1])) return true;
     g->has_escapes = text[1] == '%';
     for (enum role role = ROLE_READ; role <= ROLE_ADMIN; role++)
         if (text[0] == letters[role] || text[0] == topic_letters[role]) g->level = role;
     set_pattern(g, (struct slice){(const uint8_t *)text + 2, n - 2},
                 text[0] == topic_letters[g->level]);
+    g->log = g->name;
+    if (text[1] == '=' && g->form == ONE_NAME)
+        (void)topics_split_suffix(g->name, TOPICS_FIRST_SUFFIX, &g->log);
     return true;
 }
 
@@ -193,7 +198,8 @@ static bool is_partition(struct slice log) {
 
 static bool applies(const struct grant *g, struct slice name) {
     if (is_among_partitions(g, name))
-        return is_partition(name) || topics_split_mark(name, &(struct slice){0});
+        return is_partition(name) || topics_split_mark(name, &(struct slice){0}) ||
+               topics_split_all(name, &(struct slice){0});
     return name.size_bytes > 0 && (g->form == PREFIX || name.size_bytes == g->name.size_bytes) &&
            begins_with(name, g->name);
 }
@@ -208,6 +214,7 @@ static enum role find_level(const char *grants, struct slice name, bool is_log) 
     for (struct grant g; take(&grants, &g);) {
         uint8_t id[ID_BYTES];
         if (is_log ? g.has_escapes : g.form == TOPIC) continue;
+        if (is_log) g.name = g.log;
         if (g.has_escapes && (g.name = unescape(g.name, id)).size_bytes == 0) continue;
         if (g.level > highest && applies(&g, name) && is_sound(&g)) highest = g.level;
     }
@@ -236,10 +243,23 @@ bool grants_next(const char *grants, struct slice log, struct slice *next) {
             *next = log;
             return true;
         }
-        if (slice_compare(log, g.name) >= 0 || (is_found && slice_compare(g.name, *next) >= 0))
+        if (slice_compare(log, g.log) >= 0 || (is_found && slice_compare(g.log, *next) >= 0))
             continue;
-        *next = g.name;
+        *next = g.log;
         is_found = true;
     }
     return is_found;
+}
+
+bool grants_rename(char *grants, bool (*is_renamed)(void *user, struct slice log), void *user) {
+    bool has_changed = false;
+    const char *rest = grants;
+    struct grant g;
+    for (char *at = grants; take(&rest, &g); at = grants + (rest - grants)) {
+        if (g.level == ROLE_NONE || g.form != ONE_NAME || g.has_escapes) continue;
+        const char sign = is_renamed(user, g.name) ? '=' : ':';
+        has_changed |= at[1] != sign;
+        at[1] = sign;
+    }
+    return has_changed;
 }

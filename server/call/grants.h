@@ -7,7 +7,7 @@
  * The grant for a topic has a capital letter.
  *
  * A grant may have %XX for any byte, and then covers only groups and transactional ids. In a list,
- * it has '%' instead of ':'.
+ * it has '%' instead of ':'. A grant has '=' there while its name means partition 0 of a topic.
  *
  * Thread-safe. The functions that read a list accept any text. */
 #ifndef SERVER_CALL_GRANTS_H
@@ -49,5 +49,8 @@ enum role grants_highest(const char *grants);
 /* Finds the name at which a search goes on after a `log` without a grant: no grant applies between
  * the two. *next may be `log` itself. Returns false if no grant applies to any later name. */
 bool grants_next(const char *grants, struct slice log, struct slice *next);
+/* Lets a grant for `orders#0` cover the stored name `orders`, if is_renamed is true for it. Returns
+ * true if the list has changed. */
+bool grants_rename(char *grants, bool (*is_renamed)(void *user, struct slice log), void *user);
 
 #endif

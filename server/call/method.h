@@ -45,7 +45,8 @@ enum method_flag {
     METHOD_DELETES_LOG = 1 << 21,
     /* Field 1 of its request names a consumer, for which a DENY of that group applies. */
     METHOD_OF_CONSUMER = 1 << 22,
-    METHOD_DELETES_CONSUMER = 1 << 23
+    METHOD_DELETES_CONSUMER = 1 << 23,
+    METHOD_OF_TOPICS = 1 << 24 /* its request may name a whole topic (names.h) */
 };
 
 struct method {

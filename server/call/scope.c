@@ -1,7 +1,9 @@
 #include "server/call/scope.h"
 
 #include "base/error.h"
+#include "record/topic_names.h"
 #include "server/call/forward_impl.h"
+#include "server/call/names.h"
 #include "wire/append.h"
 #include "wire/consumer.h"
 #include "wire/frozen.h"
@@ -20,15 +22,33 @@ static bool concerns_jobs(const struct entry *e, struct slice request) {
            record.consumer.is_shared;
 }
 
+static replog_status find_named(const struct entry *e, struct slice request, struct slice *log,
+                                replog_error *err) {
+    replog_status status = request_check(e->named_type, request, log, err);
+    if (status != REPLOG_OK) return status;
+    if (!(e->method->flags & METHOD_OF_TOPICS) && topics_split_all(*log, &(struct slice){0}))
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "only an append or a get takes a whole topic: use one of its partitions");
+    return names_admit(e->s, *log, err);
+}
+
 replog_status scope_find_log(const struct entry *e, struct slice request, struct slice *log,
                              replog_error *err) {
-    if (e->named_type) return request_check(e->named_type, request, log, err);
+    if (e->named_type) return find_named(e, request, log, err);
     *log = (struct slice){0};
     if (concerns_jobs(e, request))
         return error_set(err, REPLOG_INVALID_ARGUMENT, REQUEST_JOBS_TEXT);
     if (request_has_reserved(request))
         return error_set(err, REPLOG_INVALID_ARGUMENT, REQUEST_RESERVED_TEXT);
     return e->frozen_type ? frozen_check(e->frozen_type, request, err) : REPLOG_OK;
+}
+
+/* Checks the right to a log that a request names in addition to its own one. */
+static replog_status permit_further(struct call_context *p, const struct method *need,
+                                    struct slice log, replog_error *err) {
+    struct server *s = p->entry->s;
+    replog_status status = names_admit(s, log, err);
+    return status ? status : access_check(s, p->call, need, names_stored(s, log), &p->ticket, err);
 }
 
 /* Checks the right to the job that an append finishes, which may be one of another log. */
@@ -40,12 +60,12 @@ static replog_status permit_job(struct server *s, const struct rpc_call *call, s
     if (status != REPLOG_OK) return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
     memcpy(consumer, job.consumer.data, job.consumer.size_bytes);
     status = access_check_group(s, call, job.consumer, ACL_BIT(ACL_READ), err);
-    return status ? status : access_check_worker(s, call, job.log, consumer, err);
+    if (status == REPLOG_OK) status = names_admit(s, job.log, err);
+    return status ? status : access_check_worker(s, call, names_stored(s, job.log), consumer, err);
 }
 
 /* Checks the rights to the logs that the records and conditions of an append name. */
-static replog_status permit_logs(struct call_context *p, const struct rpc_call *call,
-                                 struct slice request, replog_error *err) {
+static replog_status permit_logs(struct call_context *p, struct slice request, replog_error *err) {
     struct pb_reader at = pb_read(request.data, request.size_bytes);
     struct method need = *p->entry->method;
     struct slice log, writable = {0};
@@ -55,15 +75,14 @@ static replog_status permit_logs(struct call_context *p, const struct rpc_call *
         if (!is_read) writable = log;
         need.role = is_read ? ROLE_READ : ROLE_APPEND;
         status = route_check(&(struct route){.log = log}, err);
-        if (status == REPLOG_OK)
-            status = access_check(p->entry->s, call, &need, log, &p->ticket, err);
+        if (status == REPLOG_OK) status = permit_further(p, &need, log, err);
     }
     return status;
 }
 
 /* Checks the right to append to a dead-letter log. The method's role covers reading the jobs. */
-static replog_status permit_dead_letter(struct call_context *p, const struct rpc_call *call,
-                                        struct slice request, replog_error *err) {
+static replog_status permit_dead_letter(struct call_context *p, struct slice request,
+                                        replog_error *err) {
     const struct method *method = p->entry->method;
     struct consumer_record record;
     replog_status status = consumer_decode_settings(
@@ -71,7 +90,7 @@ static replog_status permit_dead_letter(struct call_context *p, const struct rpc
         err);
     const char *log = record.consumer.policy.dead_letter;
     if (status != REPLOG_OK || !log[0]) return status;
-    return access_check(p->entry->s, call, method, slice_of_text(log), &p->ticket, err);
+    return permit_further(p, method, slice_of_text(log), err);
 }
 
 /* The handler refuses a malformed request. */
@@ -114,14 +133,18 @@ replog_status scope_permit(const struct rpc_call *call, struct slice request, st
     /* For other methods, the role decides alone, and access_permit has checked it. */
     if (!(method->flags & (METHOD_OF_LOGS | METHOD_OF_SESSIONS | METHOD_MOVES_CONSUMER)))
         return REPLOG_OK;
+    if (p->entry->s->access) log = names_stored(p->entry->s, log);
     status = access_check(p->entry->s, call, method, log, &p->ticket, err);
     if (status != REPLOG_OK || !p->entry->s->access) return status;
+    struct slice first; /* the grant for the prefix `orders#` lacks partition 0 */
+    if (topics_split_all(log, &first) && (status = permit_further(p, method, first, err)))
+        return status;
     if (method->flags & (METHOD_CREATES_CONSUMER | METHOD_SETS_CONSUMER))
-        return permit_dead_letter(p, call, request, err);
+        return permit_dead_letter(p, request, err);
     if (method->flags & METHOD_MOVES_CONSUMER)
         return permit_move(p->entry->s, call, request, log, err);
     if (!p->entry->is_append) return REPLOG_OK;
-    status = permit_logs(p, call, request, err);
+    status = permit_logs(p, request, err);
     return status ? status : permit_job(p->entry->s, call, request, err);
 }
 
@@ -129,6 +152,15 @@ replog_status scope_check(const struct rpc_call *call, struct slice request, str
                           replog_error *err) {
     replog_status status = scope_find_log(call_context_of(call)->entry, request, log, err);
     return status == REPLOG_OK ? scope_permit(call, request, *log, err) : status;
+}
+
+struct slice scope_log(const struct rpc_call *call) {
+    return slice_of_text(call_context_of(call)->log);
+}
+
+replog_status scope_check_name(const struct rpc_call *call, replog_error *err) {
+    const struct call_context *p = call_context_of(call);
+    return p->is_renamed ? REPLOG_OK : names_check_log(p->entry->s, call, scope_log(call), err);
 }
 
 void scope_bind(struct rpc_call *call, uint64_t log_id) {

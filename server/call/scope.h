@@ -11,7 +11,8 @@
 struct entry;
 
 /* Sets *log to the name in a request; empty: the default log. INVALID_ARGUMENT: the request has a
- * name or concerns jobs outside of the service Logs, or a field that its service refuses. */
+ * name or concerns jobs outside of the service Logs, or a field that its service refuses. Also
+ * fails like names_admit. */
 replog_status scope_find_log(const struct entry *e, struct slice request, struct slice *log,
                              replog_error *err);
 /* Checks the right to the logs of a request, and to its job. Fails like access_check. This and the
@@ -22,6 +23,11 @@ replog_status scope_permit(const struct rpc_call *call, struct slice request, st
  * keep the order of the replies. */
 replog_status scope_check(const struct rpc_call *call, struct slice request, struct slice *log,
                           replog_error *err);
+
+/* Returns the stored name (names.h) of the log of any call but an append. */
+struct slice scope_log(const struct rpc_call *call);
+/* Applies names_check_log to the name in such a call. */
+replog_status scope_check_name(const struct rpc_call *call, replog_error *err);
 
 /* Keeps a Read with the log that has this id, if the leader continues it. */
 void scope_bind(struct rpc_call *call, uint64_t log_id);

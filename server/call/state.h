@@ -82,6 +82,7 @@ struct server {
     atomic_bool is_started;   /* until then, the HTTP thread must not use the other fields */
     atomic_uint status_calls; /* number of open Status calls */
     atomic_size_t item_bytes; /* of the lists that wait for a read worker */
+    uint64_t n_name_changes;  /* of struct topic_widths, at the last tick */
     struct server_stats stats;
 };
 

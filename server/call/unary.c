@@ -3,8 +3,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "server/call/forward.h"
 #include "server/call/needs.h"
-#include "wire/request.h"
+#include "server/call/scope.h"
 
 enum { MAX_ITEM_BYTES = 64 << 20 }; /* of all calls that wait for a worker */
 
@@ -31,12 +32,8 @@ struct unary *unary_new(struct rpc_call *call, struct slice key,
     u->request.done = done;
     u->s = s;
     u->call = rpc_call_ref(call);
-    return u;
-}
-
-struct unary *unary_take_log(struct unary *u, const uint8_t *bytes, size_t size_bytes) {
-    struct slice log = request_log(bytes, size_bytes);
-    if (u && log.size_bytes) memcpy(u->log, log.data, log.size_bytes);
+    const struct slice log = scope_log(call);
+    memcpy(u->log, log.data, log.size_bytes);
     return u;
 }
 
@@ -59,6 +56,11 @@ bool unary_count_items(struct unary *u) {
 }
 
 void unary_read_store(struct unary *u, void (*run)(struct task *task)) {
+    replog_error err;
+    if (scope_check_name(u->call, &err) != REPLOG_OK) {
+        unary_fail(u, &err);
+        return;
+    }
     u->task.run = run;
     if (!unary_count_items(u)) return;
     struct read_workers *workers =
@@ -68,8 +70,10 @@ void unary_read_store(struct unary *u, void (*run)(struct task *task)) {
 
 void unary_ask(struct unary *u, const struct core_event *question) {
     replog_error err;
-    replog_status status = server_ask(u->s, &u->request, question, u->call, &err);
-    if (status != REPLOG_OK) unary_fail(u, &err);
+    /* A member that does not lead may know an earlier topic with this name. */
+    bool is_refused = forward_needs_leader(u->call) && scope_check_name(u->call, &err) &&
+                      replica_topics(u->s->replica).leads;
+    if (is_refused || server_ask(u->s, &u->request, question, u->call, &err)) unary_fail(u, &err);
 }
 
 bool unary_requires(struct unary *u, enum need need) {

@@ -10,7 +10,7 @@ struct unary {
     struct server *s;
     struct rpc_call *call;
     struct slice key;                    /* a copy of the request's key or name, in this object */
-    char log[REPLOG_MAX_NAME_BYTES + 1]; /* see unary_take_log; empty: the default log */
+    char log[REPLOG_MAX_NAME_BYTES + 1]; /* see scope_log; empty: the default log */
     struct buffer items;      /* what a handler passes to its worker; freed with the object */
     size_t counted_bytes;     /* of `items`, in the server's item_bytes */
     uint64_t time_us;         /* for gets: the cluster's time, at which keys expire */
@@ -23,15 +23,14 @@ struct unary {
 struct unary *unary_new(struct rpc_call *call, struct slice key,
                         void (*done)(struct replica_request *request,
                                      const struct replica_reply *reply));
-/* Copies the name of the log from the request. Returns `u`, which may be NULL. */
-struct unary *unary_take_log(struct unary *u, const uint8_t *bytes, size_t size_bytes);
-/* Sends a request to the replica. If that fails, ends the call and frees `u`. */
+/* Sends a request to the replica. If that fails, or a call for the leader fails scope_check_name,
+ * ends the call and frees `u`. */
 void unary_ask(struct unary *u, const struct core_event *question);
 /* Counts `items` for the limit of all calls, if they are kept before unary_read_store. Returns
  * false, after ending the call and freeing `u`, if they exceed it or have failed. */
 bool unary_count_items(struct unary *u);
 /* Runs a function on a read worker. Calls with `items` may take long, and do not delay gets. If too
- * many wait, or `items` has failed, ends the call and frees `u`. */
+ * many wait, or `items` or scope_check_name has failed, ends the call and frees `u`. */
 void unary_read_store(struct unary *u, void (*run)(struct task *task));
 static inline struct unary *unary_of_task(struct task *task) {
     return (struct unary *)(void *)((char *)task - offsetof(struct unary, task));

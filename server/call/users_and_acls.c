@@ -78,7 +78,8 @@ struct slice acls_topic_of(struct slice log) {
     if (log.size_bytes >= sizeof copy.text || !memchr(log.data, '#', log.size_bytes)) return log;
     memcpy(copy.text, log.data, log.size_bytes);
     if (strcmp(copy.text, GROUP_LOG) == 0) return (struct slice){0};
-    if (topics_split_mark(log, &topic) || topics_split_name(copy.text, &topic, &(uint64_t){0}))
+    if (topics_split_mark(log, &topic) || topics_split_all(log, &topic) ||
+        topics_split_name(copy.text, &topic, &(uint64_t){0}))
         log.size_bytes = topic.size_bytes;
     return log;
 }

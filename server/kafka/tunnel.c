@@ -24,7 +24,8 @@ struct tunnel {
     struct byte_stream stream; /* must be the first field */
     struct kafka_port *port;
     uint64_t ticket;
-    struct access_caller caller; /* only its name and role */
+    struct carried_request request; /* with `done`, no call waits for the tunnel */
+    struct access_caller caller;    /* only its name and role */
     char grants[GRANTS_BYTES];
     size_t header_bytes; /* before the body in `out` */
 
@@ -144,6 +145,15 @@ static void on_wait(struct byte_stream *stream, unsigned events) {
     (void)stream, (void)events;
 }
 
+/* Gives the result to the member's own handler, and frees the tunnel. */
+static void pass_on(struct tunnel *t) {
+    struct slice body = {0};
+    if (!t->failure.status)
+        body = (struct slice){t->out.data + t->header_bytes, t->out.size_bytes - t->header_bytes};
+    t->request.done(t->request.user, &t->failure, body);
+    tunnel_free(t);
+}
+
 static void on_close(struct byte_stream *stream) {
     struct tunnel *t = (struct tunnel *)(void *)stream;
     struct kafka_port *port = t->port;
@@ -159,8 +169,11 @@ static void on_close(struct byte_stream *stream) {
     if (t->failure.status) buffer_free(&t->out);
     t->is_closed = true;
     t->held_bytes = t->out.size_bytes;
+    bool is_own = t->request.done;
+    if (is_own) LIST_REMOVE(t, link);
     if (t->call) answer_locked(t, 0);
     mutex_unlock(&port->tunnel_lock);
+    if (is_own) pass_on(t);
 }
 
 /* ---- Calls */
@@ -199,7 +212,7 @@ static void resume(struct kafka_port *port, struct rpc_call *call,
     struct tunnel *t = LIST_FIRST(&port->tunnels);
     while (t && !(t->ticket == request->ticket && has_same_caller(t, &asking)))
         t = LIST_NEXT(t, link);
-    if (t && !t->call && (t->is_closed || request->offset == 0)) {
+    if (t && !t->call && !t->request.done && (t->is_closed || request->offset == 0)) {
         hold_locked(t, call);
         if (t->is_closed) answer_locked(t, request->offset);
     } else {
@@ -244,7 +257,8 @@ static replog_status connect_locked(struct tunnel *t, struct rpc_call *call, rep
     /* The time sets the tickets of this leader apart from those of earlier ones. */
     t->ticket = max_u64(t->port->last_ticket + 1, clock_wall_us());
     t->port->last_ticket = t->ticket;
-    hold_locked(t, call);
+    t->due_ms = UINT64_MAX;
+    if (!t->request.done) hold_locked(t, call);
     LIST_INSERT_HEAD(&t->port->tunnels, t, link);
     return REPLOG_OK;
 }
@@ -259,6 +273,7 @@ static replog_status begin(struct kafka_port *port, struct rpc_call *call,
     if (!t) return error_no_memory(err, "a request");
     t->stream.ops = &ops;
     t->port = port;
+    t->request = *request;
     identify(t, call);
     replog_status status = put_frame(t, request, body, err);
     mutex_lock(&port->tunnel_lock);
@@ -274,8 +289,10 @@ static replog_status begin(struct kafka_port *port, struct rpc_call *call,
 void tunnels_carry(struct kafka_port *port, struct rpc_call *call,
                    const struct carried_request *request, struct slice body) {
     replog_error err;
-    if (request->ticket)
-        resume(port, call, request);
-    else if (begin(port, call, request, body, &err) != REPLOG_OK)
+    if (request->ticket) resume(port, call, request);
+    if (request->ticket || begin(port, call, request, body, &err) == REPLOG_OK) return;
+    if (request->done)
+        request->done(request->user, &err, (struct slice){0});
+    else
         fail(call, &err, REPLOG_OUTCOME_NOT_APPLIED);
 }

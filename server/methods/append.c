@@ -13,6 +13,7 @@
 #include "server/methods/gate.h"
 #include "server/methods/pace.h"
 #include "server/methods/services.h"
+#include "server/topics/placing.h"
 #include "wire/append.h"
 #include "kafka/batches/packed.h"
 #include "replica/view/compressed_logs.h"
@@ -67,6 +68,7 @@ struct append {
     struct gate *gate; /* counts the bytes */
     /* Its conditions, followed by their keys and names; NULL: none */
     struct core_condition *conditions;
+    struct core_naming *naming; /* NULL: none */
     bool done;
     replog_status status;
     struct kept_error *error; /* NULL: none, or out of memory */
@@ -154,6 +156,7 @@ bool appends_park(struct server *s, struct pace_flow *flow, struct pace_entry *e
 static void append_free(struct append *a) {
     if (a->call) rpc_call_unref(a->call);
     free(a->conditions);
+    free(a->naming);
     blob_unref(a->block);
     blob_unref(a->packed);
     free(a->error);
@@ -259,15 +262,15 @@ static struct slice copy_to(uint8_t **at, struct slice from) {
     return (struct slice){*at - from.size_bytes, from.size_bytes};
 }
 
-/* Copies the conditions of a request for `log`: the read workers use them after this callback. */
-static bool keep_conditions(struct append *a, struct slice request, struct slice log, uint32_t n) {
+/* Copies the conditions of a request: the read workers use them after this callback. */
+static bool keep_conditions(struct append *a, struct slice request, struct placing *p, uint32_t n) {
     struct append_condition conditions[REPLOG_MAX_CONDITIONS];
     struct slice of_block =
-        log.size_bytes ? block_log_name(a->block->data, a->block->size_bytes) : log;
+        p->log.size_bytes ? block_log_name(a->block->data, a->block->size_bytes) : p->log;
     size_t total_bytes = n * sizeof *a->conditions;
     append_decode_conditions(request.data, request.size_bytes, conditions);
     for (struct append_condition *k = conditions; k < conditions + n; k++) {
-        if (k->log.size_bytes == 0) k->log = log;
+        k->log = placing_condition(p, k->log);
         if (slice_compare(k->log, of_block) == 0) k->log.size_bytes = 0;
         total_bytes += k->key.size_bytes + k->log.size_bytes;
     }
@@ -342,29 +345,46 @@ static void compress(struct append *a, struct slice name, struct append_block *b
     a->bytes += packed.blob->size_bytes;
 }
 
+/* Decodes a request of the service Logs into `a`. */
+static replog_status decode_named(struct append *a, struct slice request, struct rpc_call *call,
+                                  struct append_request *q, struct append_block *block,
+                                  replog_error *err) {
+    struct placing p = {.s = a->s, .call = call};
+    struct slice log;
+    replog_status st = scope_check(call, request, &log, err);
+    if (st != REPLOG_OK) return st;
+    st = placing_decode(&p, request, log, a->block, q, block, err);
+    a->block = block->blob;
+    if (st == REPLOG_OK && q->n_conditions > 0 && !keep_conditions(a, request, &p, q->n_conditions))
+        p.has_failed = true;
+    a->naming = p.naming;
+    return p.has_failed ? error_no_memory(err, "an append") : st;
+}
+
+static replog_status decode_default(struct append *a, struct slice request,
+                                    struct append_request *q, struct append_block *block,
+                                    replog_error *err) {
+    replog_status st = append_decode_request(request.data, request.size_bytes, NULL, false,
+                                             a->block, q, block, err);
+    a->block = block->blob;
+    if (st != REPLOG_OK || q->n_conditions == 0) return st;
+    return keep_conditions(a, request, &(struct placing){0}, q->n_conditions)
+               ? REPLOG_OK
+               : error_no_memory(err, "conditions");
+}
+
 /* Decodes a request, and submits or parks it. If it succeeds, `a` may be freed at any time. Does
  * not set *gate for a parked one. */
 static replog_status ask(struct append *a, const uint8_t *bytes, size_t size_bytes,
                          struct rpc_call *call, struct gate **gate, replog_error *err) {
+    const struct slice request = {bytes, size_bytes};
     struct append_request q;
     struct append_block block;
-    struct slice log = {0};
     bool is_named = scope_is_named(call);
-    replog_status st =
-        is_named ? scope_check(call, (struct slice){bytes, size_bytes}, &log, err) : REPLOG_OK;
+    replog_status st = is_named ? decode_named(a, request, call, &q, &block, err)
+                                : decode_default(a, request, &q, &block, err);
     if (st != REPLOG_OK) return st;
-    bool may_be_large =
-        size_bytes > REPLOG_MAX_BATCH_RECORDS && log.size_bytes && server_takes_large(call);
-    st = append_decode_request(bytes, size_bytes, is_named ? &log : NULL, may_be_large, a->block,
-                               &q, &block, err);
-    a->block = block.blob;
-    if (st != REPLOG_OK) return st;
-    a->bytes = block.blob->size_bytes;
-    if (q.n_conditions > 0 &&
-        !keep_conditions(a, (struct slice){bytes, size_bytes}, log, q.n_conditions)) {
-        (void)error_no_memory(err, "conditions");
-        return REPLOG_RESOURCE_EXHAUSTED;
-    }
+    a->bytes += block.blob->size_bytes;
     struct core_event ev = {.type = CORE_EV_APPEND,
                             .append = {.block = block.blob,
                                        .n_records = block.n_records,
@@ -377,7 +397,10 @@ static replog_status ask(struct append *a, const uint8_t *bytes, size_t size_byt
                                        .conditions = a->conditions,
                                        .n_conditions = q.n_conditions,
                                        .is_aborted = a->stream ? &a->stream->is_aborted : NULL}};
-    if (is_named) ev.owner = scope_owner(call);
+    if (is_named) {
+        ev.owner = scope_owner(call);
+        ev.append.naming = a->naming;
+    }
     if (block.flags & BLOCK_LOG) compress(a, core_append_log(&ev.append), &block);
     ev.append.packed = a->packed;
     uint64_t cost =
@@ -465,7 +488,7 @@ static bool raise_share(struct append_stream *st) {
 }
 
 static void put_spare(struct append_stream *st, struct append *a) {
-    if (a->error || a->conditions || a->packed || a->bytes > SPARE_BLOCK_BYTES ||
+    if (a->error || a->conditions || a->naming || a->packed || a->bytes > SPARE_BLOCK_BYTES ||
         (st->n_spare == st->spare_share && !raise_share(st))) {
         append_free(a);
         return;

@@ -4,11 +4,13 @@
 #include <stdlib.h>
 
 #include "base/error.h"
+#include "record/topic_names.h"
 #include "replica/peer/inspect.h"
 #include "server/methods/services.h"
 #include "server/status/health.h"
 #include "server/call/scope.h"
 #include "server/call/unary.h"
+#include "server/topics/get.h"
 #include "wire/admin/admin.h"
 #include "wire/consumer.h"
 #include "wire/unary.h"
@@ -85,7 +87,11 @@ static void get_message(struct rpc_call *call, const uint8_t *bytes, size_t size
         server_refuse_request(call, text);
         return;
     }
-    struct unary *u = unary_take_log(unary_new(call, get.key, get_done), bytes, size_bytes);
+    if (topics_split_all(scope_log(call), &(struct slice){0})) {
+        topic_get_begin(call, get.key);
+        return;
+    }
+    struct unary *u = unary_new(call, get.key, get_done);
     if (!u || !unary_requires(u, get.stale ? NEED_COPY : NEED_STORE)) return;
     if (get.stale) {
         u->time_us = replica_time_us(u->s->replica);
@@ -152,8 +158,7 @@ static void truncate_message(struct rpc_call *call, const uint8_t *bytes, size_t
         server_refuse_request(call, "a truncation needs `upto`, a seq from 1 on");
         return;
     }
-    struct unary *u =
-        unary_take_log(unary_new(call, (struct slice){0}, truncate_done), bytes, size_bytes);
+    struct unary *u = unary_new(call, (struct slice){0}, truncate_done);
     if (!u) return;
     u->change = (struct log_record){.change = LOG_TRUNCATE, .seq = upto};
     if (u->log[0])

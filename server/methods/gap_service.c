@@ -7,6 +7,7 @@
 #include "record/levels.h"
 #include "replica/damage.h"
 #include "server/call/calls.h"
+#include "server/call/names.h"
 #include "server/methods/services.h"
 #include "wire/admin/gap.h"
 
@@ -57,7 +58,9 @@ static void on_request(struct rpc_call *call, const uint8_t *bytes, size_t size_
     replog_error err;
     bool has_gap;
     replica_view(s->replica, &view);
-    if (!gap_decode_request(bytes, size_bytes, &request)) {
+    bool is_valid = gap_decode_request(bytes, size_bytes, &request);
+    if (is_valid) request.log[names_stored(s, slice_of_text(request.log)).size_bytes] = '\0';
+    if (!is_valid) {
         server_refuse_request(call, "the request needs first_offset < end_offset");
     } else if (!view.ready || view.commit_seq < view.config_seq) {
         server_refuse_write(s, call, REPLOG_UNAVAILABLE, "only a ready leader accepts a gap",

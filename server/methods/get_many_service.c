@@ -94,8 +94,7 @@ static void get_many_message(struct rpc_call *call, const uint8_t *bytes, size_t
     }
     bool is_small = request.n_keys <= FEW_KEYS && size_bytes <= FEW_BYTES;
     struct unary *u = unary_new(call, is_small ? message : (struct slice){0}, store_is_current);
-    if (!unary_take_log(u, bytes, size_bytes)) return;
-    if (!unary_requires(u, request.is_stale ? NEED_COPY : NEED_STORE)) return;
+    if (!u || !unary_requires(u, request.is_stale ? NEED_COPY : NEED_STORE)) return;
     if (!is_small) buffer_append(&u->items, bytes, size_bytes);
     if (!unary_count_items(u)) return;
     if (request.is_stale) {

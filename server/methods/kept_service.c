@@ -10,7 +10,7 @@
 /* Copies the request into u->items, and decodes it into u->change. Returns false if it has refused
  * the call. */
 static bool take_request(struct unary *u, const uint8_t *bytes, size_t size_bytes) {
-    if (!unary_take_log(u, bytes, size_bytes)) return false;
+    if (!u) return false;
     if (u->log[0]) buffer_append(&u->items, bytes, size_bytes);
     if (!unary_count_items(u)) return false;
     if (u->log[0] && kept_decode_message((struct slice){u->items.data, size_bytes}, &u->change))

@@ -9,6 +9,7 @@
 #include "record/topic_names.h"
 #include "replica/log_figures.h"
 #include "server/call/access.h"
+#include "server/call/names.h"
 #include "server/call/unary.h"
 #include "server/methods/services.h"
 #include "wire/consumer.h"
@@ -65,7 +66,6 @@ static void changed(struct replica_request *request, const struct replica_reply 
 /* Decodes the request into u->change. Returns NULL if it has refused the call. */
 static struct unary *take_change(struct unary *u, struct slice request, enum log_change what,
                                  bool *is_forced) {
-    u = unary_take_log(u, request.data, request.size_bytes);
     if (!u) return NULL;
     bool is_valid =
         change_log_decode_request(request.data, request.size_bytes, what, &u->change, is_forced);
@@ -87,6 +87,13 @@ static void change(struct rpc_call *call, const uint8_t *bytes, size_t size_byte
     struct unary *u = take_change(unary_new(call, (struct slice){0}, changed),
                                   (struct slice){bytes, size_bytes}, what, &is_forced);
     uint8_t list[GIVEN_MAX_BYTES];
+    if (u && what == LOG_DELETE && !is_forced && strcmp(u->log, GROUP_LOG) == 0 &&
+        replica_topics(u->s->replica).has_groups) {
+        unary_refuse(u, REPLOG_FAILED_PRECONDITION,
+                     "this log has all groups of Kafka's clients, with their offsets: delete one "
+                     "with 'replog group delete', or all with the option --force");
+        return;
+    }
     if (u && u->change.max_message_bytes) {
         uint64_t limit = u->change.max_message_bytes;
         log_record_set_topic(&u->change, TOPIC_MAX_BATCH_BYTES, limit + 1);
@@ -306,6 +313,40 @@ static const struct named_log *find_granted(const struct log_table *table,
     return NULL;
 }
 
+static void add_listed(struct unary *u, const struct named_log *log, const char *name,
+                       const struct replica_reply *reply) {
+    if (log->given && strcmp(name, listing_of(u)->request.prefix) == 0) {
+        memcpy(listing_of(u)->given, log->given->data, log->given->size_bytes);
+        listing_of(u)->given_bytes = (uint32_t)log->given->size_bytes;
+    }
+    struct trim_point point;
+    trim_point_prepare(&log->state, log->consumers, reply->read_index.ages,
+                       reply->read_index.now_ms, &point);
+    struct listed one = {.log = point.log,
+                         .settings = point.settings,
+                         .facts = point.facts,
+                         .upto_bytes = point.upto_bytes,
+                         .timers = {log->state.timers.n, log->state.timers.bytes, 0},
+                         .slowest_seq = log_slowest_seq(log),
+                         .max_value_bytes = large_limit_bytes(given_list(log->given)),
+                         .time_us = reply->read_index.time_us};
+    log_describe(log, reply->read_index.now_ms, &one.info);
+    memcpy(one.info.name, name, strlen(name) + 1);
+    one.info.archived_bytes = log_state_archived_bytes(&log->state);
+    one.unmeasured_bytes = held_at_most(&one);
+    buffer_append(&u->items, &one, sizeof one);
+}
+
+/* Returns partition 0 of a topic if the prefix is its name in requests, and the client may know. */
+static const struct named_log *find_renamed(struct unary *u, const struct log_table *table,
+                                            const struct access_client *client) {
+    const struct list_logs_request *q = &listing_of(u)->request;
+    const struct slice name = names_stored(u->s, slice_of_text(q->prefix));
+    const struct named_log *log = q->prefix[name.size_bytes] ? log_table_find(table, name) : NULL;
+    if (!log || strcmp(q->after, q->prefix) >= 0) return NULL;
+    return may_list(client, name) || is_asked_to_delete(name, client, log->state.name) ? log : NULL;
+}
+
 /* Finds one log beyond the limit, to know whether more follow. */
 static void listed(struct replica_request *request, const struct replica_reply *reply) {
     struct unary *u = (struct unary *)(void *)request;
@@ -321,29 +362,12 @@ static void listed(struct replica_request *request, const struct replica_reply *
     }
     size_t at = log_table_lower_bound(
         table, slice_of_text(strcmp(q->after, q->prefix) > 0 ? q->after : q->prefix));
-    for (size_t n = 0; n <= q->limit && (log = find_granted(table, &client, q->prefix, &at));
-         at++) {
+    if ((log = find_renamed(u, table, &client))) add_listed(u, log, q->prefix, reply);
+    for (size_t n = log != NULL;
+         n <= q->limit && (log = find_granted(table, &client, q->prefix, &at)); at++) {
         if (strncmp(log->state.name, q->prefix, strlen(q->prefix)) != 0) break;
         if (strcmp(log->state.name, q->after) == 0) continue;
-        if (log->given && strcmp(log->state.name, q->prefix) == 0) {
-            memcpy(listing_of(u)->given, log->given->data, log->given->size_bytes);
-            listing_of(u)->given_bytes = (uint32_t)log->given->size_bytes;
-        }
-        struct trim_point point;
-        trim_point_prepare(&log->state, log->consumers, reply->read_index.ages,
-                           reply->read_index.now_ms, &point);
-        struct listed one = {.log = point.log,
-                             .settings = point.settings,
-                             .facts = point.facts,
-                             .upto_bytes = point.upto_bytes,
-                             .timers = {log->state.timers.n, log->state.timers.bytes, 0},
-                             .slowest_seq = log_slowest_seq(log),
-                             .max_value_bytes = large_limit_bytes(given_list(log->given)),
-                             .time_us = reply->read_index.time_us};
-        log_describe(log, reply->read_index.now_ms, &one.info);
-        one.info.archived_bytes = log_state_archived_bytes(&log->state);
-        one.unmeasured_bytes = held_at_most(&one);
-        buffer_append(&u->items, &one, sizeof one);
+        add_listed(u, log, log->state.name, reply);
         n++;
     }
     access_client_free(&client);

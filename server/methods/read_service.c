@@ -194,7 +194,7 @@ void reads_idle(struct server *s) {
     limit_queues(s, 0);
 }
 
-void reads_drain(struct server *s) {
+void reads_wake_all(struct server *s) {
     wake_all(s, true);
 }
 
@@ -589,6 +589,9 @@ static enum run_result run_once(struct read *r, bool indexed) {
             server_refuse(s, o->call, &r->index_error, r->index_leader);
         return give_up(r);
     }
+    replog_error err;
+    if (scope_check_name(o->call, &err))
+        return finish(r, err.status, cause_of_error(&err), err.text);
     if (read_outlet_is_full(&r->live.out)) {
         if (clock_mono_ms() - r->moved_ms >= READ_IDLE_MS) drop_buffers(r);
         limit_queues(s, 0);
@@ -762,6 +765,7 @@ static void read_message(struct rpc_call *call, const uint8_t *bytes, size_t siz
         rpc_finish_caused(call, st, cause_of_error(&err), err.text);
         return;
     }
+    ask.log = scope_log(call);
     bool asks = read_needs_index(s, &ask);
     bool is_behind = !ask.local && replica_lacks(s->replica, NEED_LOG) == AILMENT_BEHIND;
     if (!needs_admit(s, call, asks || is_behind ? read_current_need(&ask) : read_own_need(&ask)))

@@ -11,8 +11,8 @@
 #include "server/call/calls.h"
 #include "server/call/forward.h"
 #include "server/call/needs.h"
+#include "server/call/scope.h"
 #include "server/methods/services.h"
-#include "wire/request.h"
 #include "wire/scan.h"
 
 enum {
@@ -269,6 +269,7 @@ static enum transfer_state next(void *user, struct buffer *message, replog_error
                            "this member is stopping: start the scan again at another one");
     if (status == REPLOG_OK && !scan->entries) {
         if (!needs_require(scan->s, call, NEED_COPY)) return TRANSFER_PARKS;
+        if (scope_check_name(call, err)) return TRANSFER_FAILED;
         if (awaits_timers(scan)) return TRANSFER_WAITS;
         status = take_snapshot(scan, err);
         if (status == REPLOG_NOT_FOUND) return TRANSFER_FAILED; /* the log, not the next key */
@@ -360,7 +361,7 @@ static void scan_message(struct rpc_call *call, const uint8_t *bytes, size_t siz
         return;
     }
     if (!needs_admit(s, call, request.stale ? NEED_COPY : NEED_STORE)) return;
-    struct scan *scan = scan_new(s, call, &request, request_log(bytes, size_bytes));
+    struct scan *scan = scan_new(s, call, &request, scope_log(call));
     if (scan && !transfer_start(s->replica, call, &source, scan)) {
         scan->refs = 1; /* there is no question either */
         close_scan(scan, false);

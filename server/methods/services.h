@@ -63,7 +63,7 @@ extern const struct rpc_handlers accept_gap_handlers;
 
 /* ---- kafka_service.c */
 
-extern const struct rpc_handlers kafka_handlers;
+extern const struct rpc_handlers kafka_handlers, create_topic_handlers;
 
 /* ---- consumer_service.c */
 
@@ -108,7 +108,8 @@ void reads_log_changed(struct server *s, uint64_t id);
 /* Sends waiting streams their position, and closes files that they hold open. Called about once a
  * second. */
 void reads_idle(struct server *s);
-void reads_drain(struct server *s);
+/* Lets each stream check that it may go on: at a stop, or after a change of the topics. */
+void reads_wake_all(struct server *s);
 /* Lets the leader continue the streams that wait, if this member has fallen behind. */
 void reads_review(struct server *s);
 extern const struct rpc_handlers read_handlers;

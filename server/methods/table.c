@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "server/methods/services.h"
+#include "server/topics/get.h"
 #include "wire/append.h"
 
 #define LOG        "/replog.v1.Log/"
@@ -32,11 +33,11 @@ static bool always(const uint8_t *request, size_t size_bytes) {
 
 /* The most frequent methods come first, because the table is searched for each call. */
 static const struct method table[] = {
-    BOTH("Append", ROLE_APPEND, METHOD_LEADER | METHOD_APPENDS, &append_handlers,
+    BOTH("Append", ROLE_APPEND, METHOD_LEADER | METHOD_APPENDS | METHOD_OF_TOPICS, &append_handlers,
          append_is_repeatable),
-    BOTH("Get", ROLE_READ, METHOD_READS, &get_handlers, NULL),
+    BOTH("Get", ROLE_READ, METHOD_READS | METHOD_OF_TOPICS, &get_handlers, NULL),
     BOTH("AppendStream", ROLE_APPEND,
-         METHOD_STREAM_IN | METHOD_STREAM_OUT | METHOD_LEADER | METHOD_APPENDS,
+         METHOD_STREAM_IN | METHOD_STREAM_OUT | METHOD_LEADER | METHOD_APPENDS | METHOD_OF_TOPICS,
          &append_stream_handlers, append_is_repeatable),
     {LOGS "Work", ROLE_READ,
      METHOD_LEADER | METHOD_NAMES_CALLER | METHOD_OF_LOGS | METHOD_WORKS | METHOD_OF_CONSUMER,
@@ -78,6 +79,12 @@ static const struct method table[] = {
      NULL},
     {LOGS "ListLogs", ROLE_LOGS, METHOD_READS | METHOD_OF_LOGS | METHOD_LISTS_LOGS,
      &list_logs_handlers, NULL},
+    {LOGS "CountPartitions", ROLE_READ, METHOD_READS | METHOD_OF_LOGS | METHOD_OF_TOPICS,
+     &count_partitions_handlers, NULL},
+    /* The Kafka port checks the right to the topic. */
+    {LOGS "CreateTopic", ROLE_LOGS,
+     METHOD_LEADER | METHOD_NAMES_CALLER | METHOD_OF_LOGS | METHOD_LISTS_LOGS,
+     &create_topic_handlers, always},
     {LOGS "ListJobs", ROLE_READ, METHOD_READS | METHOD_OF_LOGS, &list_jobs_handlers, NULL},
     {LOGS "RetryJobs", ROLE_READ,
      METHOD_LEADER | METHOD_NAMES_CALLER | METHOD_OF_LOGS | METHOD_OF_CONSUMER,

@@ -112,8 +112,7 @@ static void list_message(struct rpc_call *call, const uint8_t *bytes, size_t siz
         l.log_id = get_u64(page.data);
         l.from = (struct timer_place){get_u64(page.data + 8), get_u64(page.data + 16)};
     }
-    struct unary *u =
-        unary_take_log(unary_new(call, (struct slice){0}, store_is_current), bytes, size_bytes);
+    struct unary *u = unary_new(call, (struct slice){0}, store_is_current);
     if (!u || !unary_requires(u, NEED_STORE)) return;
     buffer_append(&u->items, &l, sizeof l);
     unary_ask(u, &(struct core_event){.type = CORE_EV_READ_INDEX, .read_index.wait_applied = true});
@@ -135,8 +134,7 @@ static void cancel_message(struct rpc_call *call, const uint8_t *bytes, size_t s
         server_refuse_request(call, "give the seq of the timer, which its append has returned");
         return;
     }
-    struct unary *u =
-        unary_take_log(unary_new(call, (struct slice){0}, cancelled), bytes, size_bytes);
+    struct unary *u = unary_new(call, (struct slice){0}, cancelled);
     if (u)
         unary_ask(u, &(struct core_event){.type = CORE_EV_CANCEL_TIMER,
                                           .cancel_timer = {u->log, seq, false}});

@@ -48,18 +48,15 @@ static void answered(struct replica_request *request, const struct replica_reply
 }
 
 /* Creates a request with room after it. Returns NULL after it has ended the call. */
-static struct unary *begin(struct rpc_call *call, struct slice message, const char *consumer,
-                           size_t room_bytes) {
+static struct unary *begin(struct rpc_call *call, const char *consumer, size_t room_bytes) {
     struct server *s = rpc_call_user(call);
     replog_error err;
-    if (access_check_worker(s, call, request_log(message.data, message.size_bytes), consumer,
-                            &err) != REPLOG_OK) {
+    if (access_check_worker(s, call, scope_log(call), consumer, &err) != REPLOG_OK) {
         server_refuse_with(s, call, failure_of_error(&err), 0);
         return NULL;
     }
     struct slice room = {NULL, sizeof(struct work_request) + room_bytes};
-    struct unary *u =
-        unary_take_log(unary_new(call, room, answered), message.data, message.size_bytes);
+    struct unary *u = unary_new(call, room, answered);
     if (!u) return NULL;
     struct work_request *r = request_of(u);
     r->log = u->log;
@@ -92,8 +89,8 @@ static void work_message(struct rpc_call *call, const uint8_t *bytes, size_t siz
         return;
     }
     if (server_refuses_cluster(call, q.cluster_id, "lease")) return;
-    struct unary *u = begin(call, (struct slice){bytes, size_bytes}, q.consumer,
-                            q.n_leases * sizeof(struct work_lease) + q.reason_bytes);
+    struct unary *u =
+        begin(call, q.consumer, q.n_leases * sizeof(struct work_lease) + q.reason_bytes);
     if (!u) return;
     struct work_request *r = request_of(u);
     (void)work_decode_request(bytes, size_bytes, &q, r->leases, NULL);
@@ -148,7 +145,7 @@ static void change(struct rpc_call *call, const uint8_t *bytes, size_t size_byte
         return;
     }
     forward_log_call(call, bytes, size_bytes);
-    struct unary *u = begin(call, (struct slice){bytes, size_bytes}, q.consumer, 0);
+    struct unary *u = begin(call, q.consumer, 0);
     if (!u) return;
     request_of(u)->kind = kind;
     request_of(u)->seq = q.seq;
@@ -299,8 +296,7 @@ static void letters_message(struct rpc_call *call, const uint8_t *bytes, size_t 
         return;
     }
     forward_log_call(call, bytes, size_bytes);
-    struct unary *u =
-        begin(call, (struct slice){bytes, size_bytes}, q.consumer, sizeof(struct letters_call));
+    struct unary *u = begin(call, q.consumer, sizeof(struct letters_call));
     if (!u) return;
     request_of(u)->kind = WORK_RETURN;
     request_of(u)->is_again = q.is_again;
@@ -365,8 +361,7 @@ static void list_message(struct rpc_call *call, const uint8_t *bytes, size_t siz
         server_refuse_request(call, "name the consumer: " NAME_RULES);
         return;
     }
-    struct unary *u = unary_take_log(
-        unary_new(call, (struct slice){(const uint8_t *)&q, sizeof q}, listed), bytes, size_bytes);
+    struct unary *u = unary_new(call, (struct slice){(const uint8_t *)&q, sizeof q}, listed);
     if (u && unary_requires(u, NEED_STORE))
         unary_ask(u,
                   &(struct core_event){.type = CORE_EV_READ_INDEX,

@@ -207,6 +207,7 @@ void replica_offer_reads(struct replica *r, uint32_t offer);
 /* Returns that part of the view. */
 struct topics_view replica_topics(struct replica *r);
 struct compressed_logs *replica_compressed_logs(struct replica *r);
+struct topic_widths *replica_topic_widths(struct replica *r);
 const struct replica_stats *replica_stats(const struct replica *r);
 size_t replica_inbox_bytes(struct replica *r);       /* size of the events that wait for the loop */
 size_t replica_write_queue_bytes(struct replica *r); /* size of the blocks that wait for the

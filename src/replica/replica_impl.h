@@ -7,6 +7,7 @@
 #include "replica/run_loop.h"
 #include "replica/damage.h"
 #include "replica/upkeep.h"
+#include "replica/view/topic_widths.h"
 #include "replica/workers/store_space.h"
 #include "replica/workers/run_workers.h"
 #include "replica/view/compressed_logs.h"
@@ -51,6 +52,7 @@ struct replica {
     struct watchdog *watchdog;
 
     struct compressed_logs compressed;
+    struct topic_widths widths;
     struct mutex view_lock;
     struct replica_view view;
     struct replica_waiting waiting[REPLICA_MAX_WAITING]; /* under the same lock */

@@ -120,6 +120,10 @@ struct compressed_logs *replica_compressed_logs(struct replica *r) {
     return &r->compressed;
 }
 
+struct topic_widths *replica_topic_widths(struct replica *r) {
+    return &r->widths;
+}
+
 const struct replica_stats *replica_stats(const struct replica *r) {
     return &r->stats;
 }

@@ -8,6 +8,7 @@
 #define REPLICA_RUN_LOOP_H
 
 #include "replica/job_reader.h"
+#include "replica/view/topic_widths.h"
 #include "replica/workers/feed_worker.h"
 #include "replica/workers/inbox.h"
 #include "replica/workers/search_worker.h"
@@ -34,6 +35,7 @@ struct run_loop_parts {
     struct seed_target *seed;
     struct streams *streams;
     struct replica_stats *stats;
+    struct topic_widths *widths;
     const struct replica_observer *observer; /* NULL: none */
     /* Called at the end of a turn that has changed the published state, and every 200 ms. */
     void (*publish)(void *user);

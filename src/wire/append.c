@@ -227,12 +227,14 @@ static replog_status refuse_bundle(struct slice request, replog_error *err) {
                         REPLOG_MAX_INFLIGHT);
 }
 
-replog_status append_decode_request(const uint8_t *bytes, size_t size_bytes,
-                                    const struct slice *log, bool may_be_large, struct blob *spare,
-                                    struct append_request *request, struct append_block *block,
-                                    replog_error *err) {
+replog_status append_decode_placed(const uint8_t *bytes, size_t size_bytes, const struct slice *log,
+                                   struct placement *placement, bool may_be_large,
+                                   struct blob *spare, struct append_request *request,
+                                   struct append_block *block, replog_error *err) {
     struct pb_reader r = pb_read(bytes, size_bytes);
-    struct record_sink sink = {.log = log ? *log : (struct slice){0}};
+    struct record_sink sink = {.log = log ? *log : (struct slice){0},
+                               .placement = placement,
+                               .routes_all = placement && placement->n_partitions > 1};
     *request = (struct append_request){0};
     block->blob = NULL;
     /* The overhead of a record is slightly larger in a block than in the message. The estimate is
@@ -254,9 +256,11 @@ replog_status append_decode_request(const uint8_t *bytes, size_t size_bytes,
         status = refuse_bundle((struct slice){bytes, size_bytes}, err);
     if (status == REPLOG_OK) status = check(request, &sink, err);
     if (status == REPLOG_OK && request->is_hidden) status = record_sink_hide(&sink, err);
-    if (status == REPLOG_OK && request->has_job)
+    if (status == REPLOG_OK && request->has_job) {
         status = log ? append_find_job((struct slice){bytes, size_bytes}, &job, err)
                      : error_set(err, REPLOG_INVALID_ARGUMENT, REQUEST_JOBS_TEXT);
+        if (status == REPLOG_OK && placement) placement->resolve(placement, &job.log);
+    }
     if (status == REPLOG_OK)
         status =
             record_sink_finish(&sink, request->batch, request->has_job ? &job : NULL, block, err);

@@ -61,11 +61,19 @@ replog_status append_find_job(struct slice request, struct block_job *job, replo
  * permits BLOCK_LARGE. Takes over the caller's reference to `spare` (may be NULL), and builds the
  * block in its memory if that is large enough and has no other references.
  * INVALID_ARGUMENT: malformed, empty, or beyond a limit of replog/limits.h. RESOURCE_EXHAUSTED: out
- * of memory. After an error block->blob is NULL. */
-replog_status append_decode_request(const uint8_t *bytes, size_t size_bytes,
-                                    const struct slice *log, bool may_be_large, struct blob *spare,
-                                    struct append_request *request, struct append_block *block,
-                                    replog_error *err);
+ * of memory. After an error block->blob is NULL. `placement` may be NULL. */
+replog_status append_decode_placed(const uint8_t *bytes, size_t size_bytes, const struct slice *log,
+                                   struct placement *placement, bool may_be_large,
+                                   struct blob *spare, struct append_request *request,
+                                   struct append_block *block, replog_error *err);
+static inline replog_status append_decode_request(const uint8_t *bytes, size_t size_bytes,
+                                                  const struct slice *log, bool may_be_large,
+                                                  struct blob *spare,
+                                                  struct append_request *request,
+                                                  struct append_block *block, replog_error *err) {
+    return append_decode_placed(bytes, size_bytes, log, NULL, may_be_large, spare, request, block,
+                                err);
+}
 /* Returns true if the request may be sent again after an unknown outcome, because its session and
  * sequence prevent a second append. */
 bool append_is_repeatable(const uint8_t *bytes, size_t size_bytes);

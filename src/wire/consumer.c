@@ -260,9 +260,7 @@ replog_status consumer_decode_settings(enum consumer_change change, struct slice
                          is_set ? "cannot be changed or paused"
                                 : "has no time limit, backoff or dead-letter log");
     if (slice_compare(log, slice_of_text(c->policy.dead_letter)) == 0)
-        return error_set(err, REPLOG_INVALID_ARGUMENT,
-                         "the dead-letter log is the consumer's own log, where its jobs would run "
-                         "again: name another log");
+        return error_set(err, REPLOG_INVALID_ARGUMENT, CONSUMER_OWN_LETTERS);
     return REPLOG_OK;
 }
 

@@ -10,6 +10,8 @@
 #include "record/control_record.h"
 
 /* Text of the error after name_is_valid has returned false. */
+#define CONSUMER_OWN_LETTERS                                                                       \
+    "the dead-letter log is the consumer's own log, where its jobs would run again: name another log"
 #define NAME_RULES          "a name has 1 to 128 characters: letters, digits, and .-_:/@+=#"
 #define DEAD_LETTER_INVALID "invalid name of the dead-letter log: " NAME_RULES
 #define BACKOFF_TOO_LONG    "the backoff has %zu delays, limit %u: omit some. The last one repeats"

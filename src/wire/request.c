@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/error.h"
+#include "record/topic_names.h"
 #include "replog.pb-c.h"
 #include "wire/consumer.h"
 #include "wire/message.h"
@@ -76,7 +77,8 @@ static replog_status check_fields(const ProtobufCMessageDescriptor *type, struct
         if (!log || f.number != REQUEST_RESERVED_FIELD) continue;
         if (has_log) return error_set(err, REPLOG_INVALID_ARGUMENT, "the request names two logs");
         has_log = true;
-        if (!pb_get_bytes(&f, log) || (log->size_bytes && !name_is_valid(*log)))
+        if (!pb_get_bytes(&f, log) || (log->size_bytes && !name_is_valid(*log) &&
+                                       !topics_split_all(*log, &(struct slice){0})))
             return error_set(err, REPLOG_INVALID_ARGUMENT, "invalid name of a log: " NAME_RULES);
     }
     return r.failed ? error_set(err, REPLOG_INVALID_ARGUMENT, "malformed %s", type->short_name)

@@ -26,9 +26,10 @@ void request_encode_log(struct buffer *out, struct slice log);
 /* Returns the type of the request of the method at `path`; NULL: it is none of
  * proto/replog.proto. */
 const ProtobufCMessageDescriptor *request_type(const char *path);
-/* Checks a request for the service Logs, and sets *log to its name. INVALID_ARGUMENT: it is
- * malformed, has an unknown field at any depth, or an invalid name, or two names. A later version
- * may give such a field a meaning that must not be ignored. */
+/* Checks a request for the service Logs, and sets *log to its name, which may have
+ * TOPICS_ALL_SUFFIX. INVALID_ARGUMENT: it is malformed, has an unknown field at any depth, or an
+ * invalid name, or two names. A later version may give such a field a meaning that must not be
+ * ignored. */
 replog_status request_check(const ProtobufCMessageDescriptor *type, struct slice message,
                             struct slice *log, replog_error *err);
 /* Writes the fields of a request for the method at `path`, such as "change=REMOVE id=3". Accepts

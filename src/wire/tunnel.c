@@ -24,7 +24,7 @@ bool carried_decode_request(struct slice message, struct carried_request *reques
     struct unpacked u = {0};
     const Replog__V1__KafkaRequest *m =
         MESSAGE_UNPACK(&u, kafka_request, message.data, message.size_bytes);
-    *request = (struct carried_request){m->api_key, m->api_version, m->ticket, m->offset};
+    *request = (struct carried_request){m->api_key, m->api_version, m->ticket, .offset = m->offset};
     return finish(&u, m->body, body);
 }
 

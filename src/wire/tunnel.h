@@ -6,10 +6,15 @@
 #define WIRE_TUNNEL_H
 
 #include "base/bytes.h"
+#include "replog/status.h"
 
 struct carried_request {
     uint32_t api_key, api_version;
     uint64_t ticket, offset;
+    /* Within a member: gets the result in place of the call, exactly once, and without a lock.
+     * The body is empty after an error. NULL: none. */
+    void (*done)(void *user, const replog_error *err, struct slice body);
+    void *user;
 };
 void carried_encode_request(struct buffer *out, const struct carried_request *request,
                             struct slice body);

@@ -6,6 +6,7 @@
 #include "base/array.h"
 #include "base/error.h"
 #include "record/control_record.h"
+#include "record/topic_names.h"
 #include "replog.fields.h"
 #include "wire/consumer.h"
 #include "wire/header.h"
@@ -77,6 +78,7 @@ static replog_status open_part(struct record_sink *s, const struct route *route,
     if (s->n_parts > 0) block_begin(&s->parts[s->n_parts].block);
     s->block = (struct block_builder){0};
     s->n_parts++;
+    s->routes_all = true;
     return REPLOG_OK;
 }
 
@@ -94,6 +96,21 @@ static replog_status find_part(struct record_sink *s, struct route route, struct
     if (status == REPLOG_OK && i == s->n_parts) status = open_part(s, &route, err);
     if (status == REPLOG_OK) *b = &s->parts[i].block;
     return status;
+}
+
+/* Gives a route the stored name of its log, if that is not the log of the request. */
+static replog_status place(struct record_sink *s, struct slice key, bool has_key,
+                           struct route *route, replog_error *err) {
+    struct placement *p = s->placement;
+    if (p && route->log.size_bytes) p->resolve(p, &route->log);
+    if (!p || route->log.size_bytes || p->n_partitions < 2) return REPLOG_OK;
+    if (!s->partitions) s->partitions = malloc((REPLOG_MAX_PARTS + 1) * sizeof *s->partitions);
+    if (!s->partitions) return error_no_memory(err, "a part");
+    struct log_name *name = &s->partitions[s->n_parts]; /* it stays if its part is new */
+    *name = topics_log_name(s->log,
+                            has_key ? topics_partition_of(key, p->n_partitions) : p->keyless_index);
+    route->log = slice_of_text(name->text);
+    return REPLOG_OK;
 }
 
 replog_status record_sink_hide(struct record_sink *s, replog_error *err) {
@@ -176,7 +193,8 @@ replog_status record_sink_finish(struct record_sink *s, bool is_batch, const str
 void record_sink_free(struct record_sink *s) {
     if (s->block.blob) block_builder_free(&s->block);
     if (s->headers.data) buffer_free(&s->headers);
-    if (!s->parts) return;
+    if (!s->routes_all) return;
+    free(s->partitions);
     for (size_t i = 0; i < s->n_parts; i++) block_builder_free(&s->parts[i].block);
     free(s->parts);
 }
@@ -258,6 +276,9 @@ __attribute__((noinline)) static replog_status add_rich(struct record_sink *s, s
         e.headers = (struct slice){s->headers.data, s->headers.size_bytes};
     }
     if (status == REPLOG_OK) status = check_plain(&r, plain.op, err);
+    if (status == REPLOG_OK)
+        status =
+            place(s, plain.key, plain.key.size_bytes || e.flags & EXTRA_EMPTY_KEY, &route, err);
     bool has_route = s->n_parts || route.log.size_bytes || route.delay_ms || route.at_ms;
     if (status == REPLOG_OK && has_route) status = find_part(s, route, &b, err);
     return status ? status
@@ -268,7 +289,7 @@ replog_status record_sink_add(struct record_sink *s, struct slice record, replog
     struct pb_reader r = pb_read(record.data, record.size_bytes);
     struct plain_fields plain = {.op = REPLOG_OP_PUT};
     struct pb_field f;
-    if (s->n_parts > 0) return add_rich(s, r, plain, err);
+    if (s->routes_all) return add_rich(s, r, plain, err);
     for (const uint8_t *field = r.data; pb_next(&r, &f); field = r.data) {
         if (f.number <= PB_WRITE_RECORD_VALUE) {
             if (!take_plain(&f, &plain)) return wrong_type(&f, err);

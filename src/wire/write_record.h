@@ -20,10 +20,23 @@ void write_record_encode_more(struct buffer *out, const struct extras *extras,
 void write_record_encode(struct buffer *out, replog_op op, struct slice key, struct slice value,
                          struct slice more);
 
-/* Gathers the records of a request. The caller sets `log`, begins `block`, and zeroes the rest. */
+/* Decides which logs the names in a request mean. */
+struct placement {
+    /* Shortens the name in a record or a job to the stored one. Accepts any bytes. */
+    void (*resolve)(struct placement *placement, struct slice *log);
+    /* Above 1: the log of the request is a topic. Records without a log go to its partitions. */
+    uint32_t n_partitions;
+    uint32_t keyless_index; /* the partition of those without a key */
+};
+
+/* Gathers the records of a request. The caller sets the first three fields, begins `block`, and
+ * zeroes the rest. */
 struct record_sink {
-    struct slice log;           /* of the request; empty: the default log */
-    struct block_builder block; /* has the records until one has a route */
+    struct slice log;            /* of the request; empty: the default log */
+    struct placement *placement; /* NULL: all names are stored ones */
+    bool routes_all;             /* it has parts, or `placement` has partitions */
+    struct log_name *partitions; /* the names for the parts of a topic */
+    struct block_builder block;  /* has the records until one has a route */
     struct routed_records *parts;
     size_t n_parts, capacity;
     struct buffer headers; /* of the present record */

@@ -78,7 +78,7 @@ def test_topic_set_reports_what_a_retention_drops(t):
     def drops(line):
         return run(c, line).ok().json[0]["drops"]
 
-    logs = [drops(f"log set {log} --retain-bytes 2K --dry-run") for log in ("a", "a#1", "a#2")]
+    logs = [drops(f"log set {log} --retain-bytes 2K --dry-run") for log in ("a#0", "a#1", "a#2")]
     total = {name: sum(d[name] for d in logs) for name in ("records", "bytes", "held_records")}
     check(total["records"] >= 60, f"the drops of the partitions: {logs}")
     shorter = "--config retention.bytes=2K"

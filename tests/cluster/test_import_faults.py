@@ -71,7 +71,7 @@ class Move:
         """Reads the ends, the copies and Kafka in this order, since all may grow."""
         logs = logs_of(self.c)
         for topic, n in (("events", 3), ("large", 1), ("keyed", 2)):
-            copies = {p: read_copy(self.c, log_name(topic, p)) for p in range(n)
+            copies = {p: read_copy(self.c, f"{topic}#{p}") for p in range(n)
                       if log_name(topic, p) in logs}
             source = snapshot(self.old, topic, True)[1]
             for p, got in copies.items():

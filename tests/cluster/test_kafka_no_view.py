@@ -41,7 +41,7 @@ def test_the_setting_is_reported_is_final_and_is_named_in_refusals(t):
     c.cli("topic", "create", "b", "--config", "replog.kv.view=false").fails("ALREADY_EXISTS")
     equal(k.grow("a", 2), 0, "the growth")
     write(k, "a", "key=1 key=2")
-    for log, command in ("a", ["get", "key"]), ("a", ["scan"]), ("a#1", ["scan"]):
+    for log, command in ("a#0", ["get", "key"]), ("a#0", ["scan"]), ("a#1", ["scan"]):
         check("replog.kv.view=false" in c.cli("--log", log, *command).fails(
             "FAILED_PRECONDITION").text, f"{command} names the setting")
     equal(c.cli("topic", "get", "a", "key").ok().json[0]["value"], "2", "a search of the records")

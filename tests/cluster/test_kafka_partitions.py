@@ -22,28 +22,28 @@ def expect_health(c, state, advice=""):
     becomes(seen, (state, True), 20, f"the health, with {advice!r}")
 
 
-def test_each_command_for_one_partition_names_the_others(t):
+def test_each_command_for_one_log_needs_the_name_of_a_partition(t):
     c = kafka_cluster(t)
     k = connect(c).create("a", 3, cleanup_policy="compact")
     for log in ("plain", "plain#1"):
         c.cli("log", "create", log).ok()
     equal([(x["partitions"], x["compacted"]) for x in c.cli("log", "list").ok().json],
           [(3, True), (0, True), (0, True), (1, False), (0, False)], "the list")
-    c.cli("--log", "a", "get", "elsewhere").fails("only partition 0")
     for line in COMMANDS:
-        for log, index in (("a#2", 2), ("a", 0)):
+        verb = line.split()[1] if line.startswith("log") else ""
+        c.cli(*line.replace("@", "a").split()).fails("3 partitions", f"replog topic ?{verb}", "a#0")
+        for log in ("a#2", "a#0", "plain#1", "plain"):
             text = c.cli(*line.replace("@", log).split()).ok().text
-            equal(text.count(f"only partition {index} of topic a, whose 3 partitions"), 1, line)
-        for log in ("plain#1", "plain"):
-            check("partition" not in c.cli(*line.replace("@", log).split()).ok().text, line)
+            check("partition" not in text or "compacted" in text, f"{line}: {text}")
     equal(Group(k.create("b"), "g").commit("b", {0: 0}), [0], "the commit")
-    check("all groups" in c.cli("log", "delete", "#kafka").ok().text, "no warning of the groups")
+    c.cli("log", "delete", "#kafka").fails("all groups", "--force")
+    c.cli("log", "delete", "#kafka", "--force").ok()
 
 
 def test_a_topic_reports_the_shortest_retention_of_its_partitions(t):
     c = kafka_cluster(t)
     k = connect(c).create("a", 3, retention_ms=60_000)
-    for log, expected in (("a", "60000"), ("a#2", "60000"), ("a#1", "-1")):
+    for log, expected in (("a#0", "60000"), ("a#2", "60000"), ("a#1", "-1")):
         c.cli("log", "set", log, "--retain-ms", "0").ok()
         equal(k.settings("a"), (0, {"retention.ms": expected}), f"the settings after {log}")
     c.cli("log", "set", "a#1", "--retain-bytes", "1G").ok()
@@ -95,7 +95,7 @@ def test_a_topic_that_lacks_a_partition_is_not_healthy(t):
     expect_health(c, "partition_missing", "a#2 is missing")
     c.cli("log", "create", "a#2", "--no-kv", "--retain-ms", "7d").ok()
     expect_health(c, "healthy")
-    c.cli("log", "delete", "a").ok()
+    c.cli("log", "delete", "a#0").ok()
     expect_health(c, "partition_missing", "log a is missing")
     check(k.try_create("a", 12)[0], "a new topic has got old records")
     equal(connect(c).produce("a", wire.batch(records), 11)[0], wire.UNKNOWN_TOPIC, "without a")
@@ -117,14 +117,15 @@ def test_a_topic_is_copied_one_partition_at_a_time(t):
     equal(old.cut("a", 2, 1), (0, 2), "the deletion")
 
     def copy(name, log):
-        done = c.cli("log", "copy", name, "--from", source.endpoints, "--from-log", log).ok()
-        check("copy each one" in done.text, str(done))
+        return c.cli("log", "copy", name, "--from", source.endpoints, "--from-log", log)
 
-    copy("a", "a")
+    copy("a", "a").fails("replog topic copy")
+    copy("a", "a#0").ok()
+    copy("a", "a#1").fails("replog topic copy")
     expect_health(c, "partition_missing", "a#1 is missing")
     k.create("existing", 2)
-    for name, log in (("a#1", "a#1"), ("b#1", "a#1"), ("b", "a"), ("existing#1", "a#1")):
-        copy(name, log)
+    for name, log in (("a#1", "a#1"), ("b#1", "a#1"), ("b", "a#0"), ("existing#1", "a#1")):
+        copy(name, log).ok()
     equal(k.grow("b", 2), 0, "the partitions of the copy under another name")
     for topic in ("a", "b", "existing"):
         equal((k.offset(topic, wire.EARLIEST, 1), k.read(topic, 2, 1)),
@@ -144,7 +145,7 @@ def test_a_young_record_replaces_none_even_after_a_truncation(t):
     becomes(lambda: k.read("a"), records[2:], 20, "the last record")
 
 
-def test_the_repair_of_a_partition_warns_of_each_loss(t):
+def test_a_deleted_partition_is_repaired_from_a_copy(t):
     c = kafka_cluster(t)
     k = connect(c).create("a", 2)
     k.write("a", numbered(5))
@@ -152,10 +153,9 @@ def test_the_repair_of_a_partition_warns_of_each_loss(t):
     equal(k.produce("a", wire.batch(numbered(5))), (0, 5), "records that the copy lacks")
     equal(Group(k, "g").commit("a", {0: 1, 1: 0}), [0, 0], "the commit")
     equal(c.cli("group", "describe", "g").ok().text, "", "the warnings")
-    check("lost their offsets" in c.cli("log", "delete", "a#1").ok().text, "the deletion")
+    c.cli("log", "delete", "a#1").ok()
     c.cli("topic", "copy", "a", "--from", c.endpoints, "--from-topic", "old").fails(
         "save the records.*'replog log copy'")
-    done = c.cli("log", "copy", "a#1", "--from", c.endpoints, "--from-log", "old#1").ok()
-    check("group seek" in done.text, str(done))
+    c.cli("log", "copy", "a#1", "--from", c.endpoints, "--from-log", "old#1").ok()
     equal(k.cut("a", 4), (0, 4), "DeleteRecords")
     check("3 records after" in c.cli("group", "describe", "g").ok().text, "the dropped records")

@@ -110,7 +110,7 @@ def test_a_copy_takes_the_factor_unless_it_has_its_own(t):
     create(k := connect(c), "a", 2, 1, configs=[{"name": "segment.ms", "value": "5"}])
     create(k, "existing", 1, 1)
     for name in ("new", "existing"):
-        c.cli("log", "copy", name, "--from", c.endpoints, "--from-log", "a").ok()
+        c.cli("log", "copy", name, "--from", c.endpoints, "--from-log", "a#0").ok()
         equal(connect(c).settings(name)[1], {"segment.ms": "5"}, f"the settings of {name}")
     equal(factors(connect(c)), {"a": 2, "new": 2, "existing": 1}, "the factors")
 

@@ -96,7 +96,7 @@ def test_100_producers_and_100_consumers_cause_no_election(t, port):
 
     def commands(i):
         if port == "native":
-            head = t.replog, "-e", c.endpoints, "--timeout", "300s", "--log", f"a#{i}" if i else "a"
+            head = t.replog, "-e", c.endpoints, "--timeout", "300s", "--log", f"a#{i}"
             return ((*head, "read", "--follow", "--count", "1"),
                     (*head, "append", "", "--value-file", path))
         place = "-t", "a", "-p", str(i), "-m", "60", "-X", f"message.max.bytes={LIMIT}"

@@ -66,7 +66,7 @@ def test_compression_type_is_the_same_setting(t):
     k.create("a", 2, compression_type="zstd", max_message_bytes=5000)
     k.grow("a", 3)
     equal((described(k, "a"), listed(c)), ("zstd", ["zstd"] * 3), "the grown topic")
-    log(c, "create a --no-kv --retain-ms 7d --compression zstd").ok()
+    log(c, "create a#0 --no-kv --retain-ms 7d --compression zstd").ok()
     equal((k.set("a", retention_ms=60_000), described(k, "a")), (0, "zstd"), "another change")
     log(c, "set a#1 --compression lz4").ok()
     equal(described(k, "a"), None, "partitions that differ")

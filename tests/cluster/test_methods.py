@@ -26,7 +26,7 @@ class Caller:
         """Sends one request, and returns all replies. Every kind of method can be called so."""
         method = self.methods[method_name]
         request, reply = (getattr(self.pb, m.name) for m in (method.input_type, method.output_type))
-        if self.log and method_name != "ListLogs":
+        if self.log and method_name not in ("ListLogs", "CreateTopic"):
             fields.setdefault("log", self.log)
         call = self.channel.unary_stream(
             f"/{method.containing_service.full_name}/{method_name}", request.SerializeToString,
@@ -156,6 +156,8 @@ def test_a_follower_accepts_every_method_for_a_named_log(t):
     compacted = call("CreateLog", topic_settings=[0, 0, 1]).info.id
     call("ImportKept", id=compacted, end_offset=5)
     equal(call("ExportKept", id=compacted).end_offset, 5, "ExportKept")
+    call("CreateTopic", topic="wide", partitions=2)
+    equal(call("CountPartitions", log="wide#*").partitions, 2, "CountPartitions")
     equal(set(call.methods) - call.succeeded, set(), "methods that this test must also call")
     check({"CreateLog", "Append"} <= call.forwarded and "Get" not in call.forwarded,
           f"forwarded: {call.forwarded}")

@@ -11,10 +11,10 @@ from stock_grpc import T, grpc, messages_of, outcome, tls_channel
 
 ROLES = ["none", "logs", "read", "append", "admin", "member"]
 # The methods that need less than admin. All others of the services Log, Logs and Admin need that.
-LOGS = ["Status", "Kafka", "ListLogs"]
+LOGS = ["Status", "Kafka", "ListLogs", "CreateTopic"]
 READ = ["Get", "GetMany", "Read", "Scan", "CommitPosition", "ListConsumers",
         "Work", "ListJobs", "RetryJobs", "SkipJob", "ListTimers", "ExportKept",
-        "RetryDelayedJobs", "RetryDeadLetters"]
+        "RetryDelayedJobs", "RetryDeadLetters", "CountPartitions"]
 APPEND = ["Append", "AppendStream", "OpenSession", "CloseSession", "ListSessions",
           "CreateConsumer", "SetConsumer", "DeleteConsumer", "CancelTimer"]
 DENIED = ("PERMISSION_DENIED", "UNAUTHENTICATED")

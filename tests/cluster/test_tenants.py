@@ -36,11 +36,11 @@ REQUESTS = {
     "ListTimers": {}, "CancelTimer": {"seq": 1}, "SetConsumer": {"name": "mailer", "paused": True},
     "InitCluster": {}, "ChangeMember": {"change": "REMOVE", "id": 3}, "MoveLeader": {"id": 3},
     "Verify": {}, "Backup": {}, "SetLogLevel": {"level": "debug"}, "Archive": {}, "Upgrade": {},
-    "AlignTime": {}, "AcceptGap": {"end_offset": 1},
+    "AlignTime": {}, "AcceptGap": {"end_offset": 1}, "CountPartitions": {},
 }
 # Tenants may call these. Other tests of this file check their replies.
 SHARED = {"Status", "ListLogs", "OpenSession", "CloseSession", "ListSessions",
-          "Kafka"}  # see test_topic_admin.py
+          "Kafka", "CreateTopic"}  # see test_topic_admin.py and test_topic_names.py
 
 
 class Caller(Logs):

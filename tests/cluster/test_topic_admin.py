@@ -51,7 +51,8 @@ def test_a_topic_is_administered_without_the_port(t):
     run("topic set a --partitions 3 --config retention.ms=x").fails("INVALID_ARGUMENT")
     equal(retentions(), [2, 2], "the partitions after refusals")
     for _ in range(2):
-        check("replog topic set" in run("log set a#1 --retain-ms 90d").ok().text, "the advice")
+        run("log set a --retain-ms 90d").fails("replog topic set")
+        run("log set a#1 --retain-ms 90d").ok()
         run("topic set a --partitions 3 --config retention.ms=30d").ok()
         equal(retentions(), [30] * 3, "the partitions after set")
     result = run("topic set a --reset retention.ms --config max.message.bytes=99M",
@@ -72,7 +73,7 @@ def test_a_topic_is_administered_without_the_port(t):
           [("a", 3, 1, "delete", 7 * DAY_MS)], "the list")
     run("topic delete a").fails("FAILED_PRECONDITION", "holds the log a#2")
     for line in ("--log a#2 consumer delete mailer", "log create a#7", "topic create ab",
-                 "log delete a", "topic delete a"):
+                 "log delete a#0", "topic delete a"):
         run(line).ok()
     equal([x["name"] for x in run("log list a").ok().json], ["a#7", "ab"], "the other logs")
 

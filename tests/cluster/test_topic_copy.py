@@ -55,7 +55,7 @@ def test_groups_need_no_members_and_never_move_back(t):
     equal(idle.commit("a", {1: 99}), [0], "a commit beyond the end")
     busy.enter()
     copy(c, "b").fails("group busy: it has members", "--no-groups")
-    c.cli("log", "copy", "b", "--from", c.endpoints, "--from-log", "a").fails("group busy")
+    c.cli("log", "copy", "b", "--from", c.endpoints, "--from-log", "a#0").fails("group busy")
     equal(c.cli("log", "list", "b").ok().json, [], "the logs after the refusals")
     copy(c, "b", "a", "--no-groups").ok()
     busy.leave()

@@ -18,7 +18,7 @@ def test_it_covers_all_partitions_on_both_ports_and_nothing_else(t: Test) -> Non
     equal(ann.grow("orders", 3), 0, "a further partition")
     equal([ann.produce("orders", data, p) for p in range(3)], [(0, 0)] * 3, "the appends")
     equal(len(t.run(*replog, "--log", "orders#2", "read").ok().json), 1, "the records")
-    for log in ("orders2", "orders#0", "orders#1x", "orders#x"):
+    for log in ("orders2", "orders#00", "orders#1x", "orders#x"):
         shop.c.cli("log", "create", log).ok()
         t.run(*replog, "--log", log, "read").fails(f'needs the grant "read {log}";')
     equal([log["name"] for log in t.run(*replog, "log", "list").ok().json],

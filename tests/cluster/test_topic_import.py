@@ -60,7 +60,7 @@ def test_an_export_has_the_expiry_of_each_key(t):
     c = t.cluster(1)
     c.cli("log", "create", "a").ok()
     c.cli("topic", "set", "a", "--partitions", 2).ok()
-    logs = [log["name"] for log in c.cli("log", "list").ok().json]
+    logs = ["a#0", "a#1"]
     for log in logs:
         for key, ttl in (("stays", []), ("ends", ["--ttl", "1d"]), ("last", [])):
             c.cli("--log", log, "append", key, "v", *ttl).ok()

@@ -10,11 +10,7 @@ from harness import becomes, check, equal, spawn, wait
 from kafka_clusters import ODD, connect, kafka_cluster, kcat
 from kafka_transactions import Producer
 from kafka_wire import PAST, Record, batch, numbered
-from topic_commands import compact, consume, fetch_all, produce_lines, start
-
-# The partitions that Kafka's Java client chooses among 7.
-JAVA = {"a": 5, "ab": 0, "abc": 4, "abcd": 5, "abcde": 4, "21": 3, "foobar": 0, "order-4711": 1,
-        "\xe4": 3, "\u20ac": 2, "x\u20ac\xff": 0, "\u20ac" * 3: 0, "customer/0000000042": 6}
+from topic_commands import JAVA, compact, consume, fetch_all, produce_lines, start
 
 
 def test_keys_are_placed_as_by_the_java_client(t):
@@ -78,8 +74,9 @@ def test_get_finds_the_latest_value_in_any_partition(t):
             pairs = [(b"k", b"old"), (b"k", b"%d" % p), (b"gone", b"v"), (b"gone", None),
                      (b"once", b"" if p == 0 else None)]
             k.write(name, [Record(*pair, (), PAST + time, i, p) for i, pair in enumerate(pairs)])
-        equal([get("k"), get("k", "--partition", 2), get("once")],
+        equal([get("k"), get("k", "--partition", 2), get("once", "--partition", 0)],
               [("1", 1, [0, 2]), ("2", 2, []), ("", 0, [])], f"the values with {name}")
+        c.cli("topic", "get", name, "once").fails("value in partition 0", "later tombstone")
         c.cli("topic", "get", name, "gone").fails("NOT_FOUND")
         c.cli("log", "delete", f"{name}#1").ok()
         c.cli("topic", "get", name, "k").fails("no log|partition")

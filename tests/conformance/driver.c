@@ -14,6 +14,7 @@
 #include "replog/logs.h"
 #include "replog/records.h"
 #include "replog/timers.h"
+#include "replog/topics.h"
 
 enum {
     MAX_WORDS = 2 * REPLOG_MAX_GET_KEYS,
@@ -528,12 +529,40 @@ static void truncate_log(char **words) {
         printf(" %" PRIu64, result.first_seq);
 }
 
-static void use(const char *name) {
-    replog_client *chosen = owner;
-    if (!answer(strcmp(name, "-") ? replog_client_log(client, name, &chosen, &err) : REPLOG_OK))
-        return;
+static void replace_handle(replog_client *chosen) {
     if (client != owner) replog_client_close(client);
     client = chosen;
+}
+
+static void use(const char *name) {
+    replog_client *chosen = owner;
+    if (answer(strcmp(name, "-") ? replog_client_log(client, name, &chosen, &err) : REPLOG_OK))
+        replace_handle(chosen);
+}
+
+static void use_topic(const char *name) {
+    replog_client *chosen;
+    if (answer(replog_client_topic(client, name, &chosen, &err))) replace_handle(chosen);
+}
+
+static void use_partition(size_t index) {
+    replog_client **all;
+    size_t n;
+    if (!answer(replog_topic_partitions(client, 0, &all, &n, &err))) return;
+    for (size_t i = 0; i < n; i++) (i == index ? replace_handle : replog_client_close)(all[i]);
+    free((void *)all);
+    printf(" %zu", n);
+}
+
+static void create_topic(char **words) {
+    replog_topic_setting settings[8];
+    replog_topic_options options = {(uint32_t)number(*words), settings, 0};
+    bool created;
+    while (*++words) {
+        const char *name = strsep(words, "=");
+        settings[options.n_settings++] = (replog_topic_setting){name, *words};
+    }
+    if (answer(replog_topic_create(client, &options, 0, &created, &err))) printf(" %d", created);
 }
 
 static const char *const compressions[] = {"none", "uncompressed", "lz4", "zstd", NULL};
@@ -646,6 +675,9 @@ static void run(char *line) {
         answer(replog_delete_consumer(client, words[0], 0, &err));
     if (strcmp(name, "truncate") == 0) truncate_log(words);
     if (strcmp(name, "use") == 0) use(words[0]);
+    if (strcmp(name, "use-topic") == 0) use_topic(words[0]);
+    if (strcmp(name, "use-partition") == 0) use_partition(number(words[0]));
+    if (strcmp(name, "create-topic") == 0) create_topic(words);
     if (strcmp(name, "create-log") == 0) create_log(words);
     if (strcmp(name, "set-log") == 0) set_log(words);
     if (strcmp(name, "delete-log") == 0)

@@ -158,7 +158,7 @@ const drops = [
 const commands = {
   async submit(...words) {
     const { ack } = settings(words);
-    const target = log, ready = target.ready();
+    const target = log, ready = client.ready();
     results.push(ready.then(() => target.append(...parseBatch(words, { ack }))).then(
       (result) => ["appended", result.firstSeq, result.lastSeq],
       (error) => error));
@@ -419,6 +419,18 @@ const commands = {
   truncate: async (seq) => [(await log.truncate(BigInt(seq))).firstSeq],
   use(name) {
     log = logOf(name);
+  },
+  "use-topic"(name) {
+    log = client.topic(name);
+  },
+  async "use-partition"(index) {
+    const logs = await log.partitions();
+    log = logs[index];
+    return [logs.length];
+  },
+  async "create-topic"(partitions, ...words) {
+    const options = { partitions: optional(partitions), settings: settings(words) };
+    return [Number(await log.create(options))];
   },
   async "create-log"(name, ...words) {
     const options = settings(words), noKv = options.no_kv === "1";

@@ -566,6 +566,18 @@ class Commands(JobCommands):
     def use(self, name: str) -> None:
         self.log = self.client if name == "-" else self.client.log(name)
 
+    def use_topic(self, name: str) -> None:
+        self.log = self.client.topic(name)
+
+    def use_partition(self, index: str) -> Words:
+        logs = self.log.partitions()
+        self.log = logs[int(index)]
+        return [len(logs)]
+
+    def create_topic(self, partitions: str, *words: str) -> Words:
+        settings = options_of(words)
+        return [int(self.log.create(partitions=int(partitions) or None, settings=settings))]
+
     def create_log(self, name: str, *words: str) -> Words:
         return [self.client.create_log(name, **log_options(words)).id]
 

@@ -221,6 +221,18 @@ class Commands(driver.JobCommands):
     async def use(self, name: str) -> None:
         self.log = self.client if name == "-" else self.client.log(name)
 
+    async def use_topic(self, name: str) -> None:
+        self.log = self.client.topic(name)
+
+    async def use_partition(self, index: str) -> Words:
+        logs = await self.log.partitions()
+        self.log = logs[int(index)]
+        return [len(logs)]
+
+    async def create_topic(self, partitions: str, *words: str) -> Words:
+        settings = driver.options_of(words)
+        return [int(await self.log.create(partitions=int(partitions) or None, settings=settings))]
+
     async def create_log(self, name: str, *words: str) -> Words:
         return [(await self.client.create_log(name, **driver.log_options(words))).id]
 

@@ -5,6 +5,7 @@
 #include "state/tables/timer.h"
 #include "wire/append.h"
 #include "wire/timers.h"
+#include "wire/topics.h"
 
 static const struct slice own = {(const uint8_t *)"own", 3};
 
@@ -55,6 +56,29 @@ static void append(struct slice request, size_t place, uint8_t change) {
     blob_unref(b.blob);
 }
 
+static void keep_name(struct placement *placement, struct slice *log) {
+    (void)placement, (void)log;
+}
+
+/* Checks the messages of topics, and the block of an append whose records are spread. */
+static void topics(struct slice request, uint32_t n_partitions) {
+    struct placement placement = {keep_name, n_partitions, n_partitions - 1};
+    struct topic_request creation;
+    struct append_block b;
+    (void)topic_decode_reply(request, &(uint32_t){0});
+    if (create_topic_decode_request(request, &creation))
+        CHECK(creation.n_settings <= TOPIC_MAX_GIVEN);
+    if (append_decode_placed(request.data, request.size_bytes, &own, &placement, false, NULL,
+                             &(struct append_request){0}, &b, NULL))
+        return;
+    const struct block_header h = {.length = (uint32_t)b.blob->size_bytes,
+                                   .n_records = b.n_records,
+                                   .flags = b.flags,
+                                   .first_seq = 1};
+    CHECK(cut_all(b.blob->data, h, NULL));
+    blob_unref(b.blob);
+}
+
 static void timers(struct slice message) {
     struct pb_reader at = pb_read(message.data, message.size_bytes);
     struct listed_timer timer;
@@ -78,6 +102,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes) {
     if (size_bytes < 3) return 0;
     const struct slice message = {data + 3, size_bytes - 3};
     timers(message);
+    topics(message, data[2] + 1u);
     append(message, get_u16(data), data[2]);
     return 0;
 }

@@ -18,7 +18,7 @@ TELLERS = {"Java": lambda: clients.java(TOP / "Teller.java", "client.xml"),
 
 
 def logs_of(topic):
-    return [f"{topic}#{i}" if i else topic for i in range(PARTITIONS)]
+    return [f"{topic}#{i}" for i in range(PARTITIONS)]
 
 
 class Teller(Program):

@@ -88,6 +88,10 @@ and their TEXT contains "there is no log".
 use NAME
     Selects the log of later commands; "-" is the default log. An invalid name fails here. Waits for
     no append, and an open reader keeps its log.
+use-topic NAME
+    Selects a topic likewise, for "submit", "get" and the next two commands.
+create-topic PARTITIONS [SETTING=VALUE...] => ok 1; 0 if it existed. PARTITIONS 0 is the default
+use-partition INDEX => ok COUNT of the partitions, from whose list it selects that log
 create-log NAME [retain_ms=N] [retain_bytes=N] [no_kv=1] [compression=CODEC] => ok ID
 set-log NAME [retain_ms=N] [retain_bytes=N]
     Changes the given limits; 0 removes one.

@@ -6,6 +6,10 @@ import subprocess
 from harness import becomes, spawn
 from kafka_wire import EARLIEST, Record
 
+# The partitions that Kafka's Java client chooses among 7.
+JAVA = {"a": 5, "ab": 0, "abc": 4, "abcd": 5, "abcde": 4, "21": 3, "foobar": 0, "order-4711": 1,
+        "\xe4": 3, "\u20ac": 2, "x\u20ac\xff": 0, "\u20ac" * 3: 0, "customer/0000000042": 6}
+
 
 def bytes_of(shown, name):
     if f"{name}_b64" in shown:
@@ -44,5 +48,6 @@ def compact(c, prefix):
         return [log for log in c.cli("log", "list", prefix).ok().json if log["records"]]
 
     for log in logs():
-        c.cli("--log", log["name"], "truncate", "--upto", c.status()["commit_seq"]).ok()
+        name = log["name"] + "#0" * (log["partitions"] > 1)
+        c.cli("--log", name, "truncate", "--upto", c.status()["commit_seq"]).ok()
     becomes(logs, [], 20, "the logs with records")

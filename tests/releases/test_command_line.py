@@ -79,6 +79,8 @@ def transcript(t, server, client):
         words = line.format(endpoints=c.endpoints).split()
         if client.name != NEWEST and "--from-log t" in line:  # the upgrade step
             words.append("--no-groups")
+        if client.name != NEWEST and words[0] == "log" and words[1] != "list":  # another one
+            words = ["t#0" if word == "t" else word for word in words]
         got = t.run(*replog, "--json", *words, stdin=b"x\t1\n\tv\ny\t2\n", cwd=directory)
         results[f"{i} {line}"] = {
             "exit status": got.rc,

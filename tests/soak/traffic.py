@@ -268,7 +268,7 @@ class Traffic:
         offsets, rate = [0 for _ in LANES], TOPICS.get(topic, TOPICS["orders"])[0]
         client, lag = self.connect(topic), int(rate * (self.retention_s - PATIENCE_S - LIFE_S))
         for _, lane in zip(self.ticks(3), itertools.cycle(LANES)):
-            log, cursor = client.log(f"{topic}#{lane}" if lane else topic), cursors[lane]
+            log, cursor = client.log(f"{topic}#{lane}"), cursors[lane]
             count = cursor.stream.acknowledged - self.is_writing * lag - cursor.next
             for r in log.read(from_offset=offsets[lane], count=count) if count > 0 else ():
                 cursor.see(cursor.stream.number_of(r.key, r.value))

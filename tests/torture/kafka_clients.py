@@ -217,7 +217,7 @@ class KafkaLoop(kill_loop.KillLoop):
         """Returns the partition, offset and CRC32 of each copy of each key of this round."""
         found = collections.defaultdict(list)
         for partition, log in enumerate(self.logs):
-            name = f"{TOPIC}#{partition}" if partition else TOPIC
+            name = f"{TOPIC}#{partition}"
             for r in self.cluster.read("--log", name, "--from-offset", len(log)):
                 sound(r["offset"] == len(log), f"{name} has offset {r['offset']} for {len(log)}")
                 log.append((r["key"], zlib.crc32(r["value"].encode())))
@@ -354,7 +354,7 @@ class RotLoop(KafkaLoop):
             flip_runs(node, [self.rng.random() for _ in range(20)])
         self.totals["flips"] += 1
         self.kill(*self.some(1))
-        keys = [r["key"] for r in self.cluster.read("--log", TOPIC)]
+        keys = [r["key"] for r in self.cluster.read("--log", f"{TOPIC}#0")]
         sound(keys[:len(self.logs[0])] == [key for key, _ in self.logs[0]], "the records so far")
         wait(self.are_whole, 2 * PATIENCE_S, "the members have repaired each other", 0.2)
 

@@ -30,6 +30,7 @@ struct cli {
     const char *log;          /* --log, or REPLOG_LOG; NULL: the default log */
     bool refuses_log;         /* the running command does not concern a single log */
     const char *if_compacted; /* the running command's warning for a compacted log; NULL: none */
+    bool uses_stored_names;   /* the running command knows partitions: client_use_stored_names */
     bool is_topic_known;      /* cli_check_topic asks no more */
     bool needs_no_leader;     /* the running command reads what one member has */
     bool json;
@@ -158,8 +159,8 @@ replog_status cli_open_client(const struct cli *cli, const replog_client_options
 /* Opens cli->client. Returns CLI_DONE, or the exit status after an error message. `options` may be
  * NULL; their timeout is replaced with cli->timeout_ms. */
 int cli_connect(struct cli *cli, const replog_client_options *options);
-/* Warns once if the command reaches only a part of the topic of cli->log. Waits only briefly, since
- * some commands work without a leader. cli_connect calls it. */
+/* Prints if_compacted if cli->log is compacted. Waits only briefly, since some commands work
+ * without a leader. cli_connect calls it. */
 void cli_check_topic(struct cli *cli);
 /* Prints if_compacted, unless that was done. */
 void cli_warn_of_compaction(struct cli *cli);

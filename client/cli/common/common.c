@@ -15,10 +15,10 @@
 #include "base/parsers/long_options.h"
 #include "base/parsers/time_text.h"
 #include "client/cli/common/cli.h"
-#include "client/cli/common/partition.h"
 #include "client/cli/common/table.h"
 #include "client/cli/common/terminal.h"
 #include "client/lib/calls/probe.h"
+#include "client/lib/logs.h"
 #include "record/record_types.h"
 #include "wire/consumer.h"
 #include "wire/logs.h"
@@ -253,6 +253,7 @@ replog_status cli_open_client(const struct cli *cli, const replog_client_options
     const replog_client_options o = cli_client_options(cli, options);
     replog_status status = replog_client_open(cli->endpoints, &o, client, err);
     if (!status) replog_client_take_large(*client);
+    if (!status && cli->uses_stored_names) client_use_stored_names(*client);
     if (!status && cli->log) client_use_log(*client, cli->log);
     return status;
 }
@@ -266,16 +267,15 @@ void cli_warn_of_compaction(struct cli *cli) {
 
 void cli_check_topic(struct cli *cli) {
     enum { WAIT_MS = 1000, LEADERLESS_MS = 100 };
-    struct partition p;
-    if (!cli->log || !cli->client || cli->is_topic_known) return;
+    struct listed_log log;
+    if (!cli->if_compacted || !cli->log || !cli->client || cli->is_topic_known) return;
     uint32_t wait_ms =
         cli->timeout_ms ? (uint32_t)min_u64(cli->timeout_ms / 10 + 1, WAIT_MS) : WAIT_MS;
     if (cli->needs_no_leader) wait_ms = LEADERLESS_MS;
-    replog_status status = partition_find(cli->client, cli->log, wait_ms, &p, NULL);
+    replog_status status = client_find_log(cli->client, cli->log, wait_ms, &log, NULL);
     cli->is_topic_known = cli->needs_no_leader ||
                           (status != REPLOG_UNAVAILABLE && status != REPLOG_DEADLINE_EXCEEDED);
-    partition_warn(&p, NULL);
-    if (p.is_compacted) cli_warn_of_compaction(cli);
+    if (log.topic[TOPIC_POLICY] == TOPIC_COMPACTS) cli_warn_of_compaction(cli);
 }
 
 int cli_connect(struct cli *cli, const replog_client_options *options) {

@@ -1,4 +1,4 @@
-/* partition.h: warns when a command for one log reaches only a part of a topic. */
+/* partition.h: finds the topic of the log in a command for one log. */
 #ifndef CLIENT_CLI_COMMON_PARTITION_H
 #define CLIENT_CLI_COMMON_PARTITION_H
 
@@ -15,7 +15,10 @@ struct partition {
  * exist. After an error, the log counts as no partition. */
 replog_status partition_find(replog_client *client, const char *log, uint32_t timeout_ms,
                              struct partition *p, replog_error *err);
-/* Warns if the topic has further partitions. `advice` is the next step; NULL: none. */
-void partition_warn(const struct partition *p, const char *advice);
+/* Replaces a name such as orders#0 with the stored one, and lets the client use that. Fails with
+ * REPLOG_CAUSE_WHOLE_TOPIC for a topic with several partitions, and recommends that verb of
+ * `replog topic`. Unlike the members, it does both at any feature level. */
+replog_status partition_take_name(replog_client *client, const char *verb, uint32_t timeout_ms,
+                                  struct log_name *name, replog_error *err);
 
 #endif

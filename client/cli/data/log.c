@@ -10,7 +10,6 @@
 #include "client/cli/common/table.h"
 #include "client/cli/common/verbs.h"
 #include "client/lib/logs.h"
-#include "kafka/groups/group_record.h"
 
 #pragma GCC diagnostic ignored "-Woverlength-strings" /* gcc and clang have no such limit */
 const char help_log[] =
@@ -25,7 +24,8 @@ const char help_log[] =
     "A named log has its own records, keys, consumers and retention. 'replog --log NAME'\n"
     "selects it. A name has 1 to 128 letters, digits, and characters of .-_:/@+=#\n"
     "The retention of the default log is a setting of replogd. Each partition of a topic is\n"
-    "a log of its own: orders, orders#1, and so on. 'replog topic' acts on all of them.\n"
+    "a log: orders#0, which lists show as orders, orders#1, and so on. With several, the\n"
+    "name orders is refused: 'replog topic' acts on all of them.\n"
     "\n"
     "  create  creates a log, unless it exists with the same settings\n"
     "  set     changes the given settings, and prints what that drops\n"
@@ -51,7 +51,7 @@ const char help_log[] =
     "      --max-message-bytes SIZE  max.message.bytes, from 1M to 12M. Permits values up to\n"
     "                           SIZE, at most 10M; a new log takes 1M\n"
     "      --dry-run            prints what set would drop now, and changes nothing\n"
-    "      --force              deletes the log although a consumer holds it\n"
+    "      --force              deletes a log that a consumer holds, or #kafka with all groups\n"
     "\n"
     "JSON:\n"
     "create, set and list print one object for each log.\n"
@@ -244,18 +244,12 @@ static int list_logs(const struct log_cmd *cmd) {
     return CLI_DONE;
 }
 
-/* Returns false if the cluster has not answered. */
-static bool find_partition(const struct log_cmd *cmd, struct partition *p) {
-    return !partition_find(cmd->cli->client, cmd->name, drops_brief_timeout_ms(cmd->cli), p, NULL);
-}
-
-static void warn_of_topic(const struct partition *p, bool is_known, const char *advice) {
-    partition_warn(p, advice);
-    if (!is_known)
-        fprintf(
-            stderr,
-            "replog: warning: it is unknown whether the log is one of several partitions: see 'replog log list %s'\n",
-            p->topic.text);
+/* Returns true if the log is a partition of a compacted topic. */
+static bool is_compacted(const struct log_cmd *cmd) {
+    struct partition p;
+    return !partition_find(cmd->cli->client, cmd->name, drops_brief_timeout_ms(cmd->cli), &p,
+                           NULL) &&
+           p.is_compacted;
 }
 
 static int create_log(const struct log_cmd *cmd) {
@@ -266,9 +260,7 @@ static int create_log(const struct log_cmd *cmd) {
     if (client_change_log(cli->client, cmd->name, &cmd->record, cli->timeout_ms, &log, &created,
                           &err))
         return cli_failed(err.status, err.text);
-    struct partition p;
-    if (find_partition(cmd, &p)) partition_warn(&p, NULL);
-    if (created && p.is_compacted)
+    if (created && is_compacted(cmd))
         fprintf(
             stderr,
             "replog: warning: the topic is compacted, and this partition is not: delete it, and use 'replog log copy'\n");
@@ -277,15 +269,7 @@ static int create_log(const struct log_cmd *cmd) {
 
 static int print_set(const struct log_cmd *cmd, const struct listed_log *log,
                      const struct drops *drops) {
-    struct partition p;
-    bool is_known = find_partition(cmd, &p);
-    bool sets_retention = cmd->record.flags & (LOG_SETS_MS | LOG_SETS_BYTES);
-    warn_of_topic(&p, is_known,
-                  sets_retention ? "the others keep their retention. Use 'replog topic set'"
-                  : cmd->record.max_message_bytes
-                      ? "the others keep their limit. Use 'replog topic set'"
-                      : "the others keep their compression. Use 'replog topic set'");
-    if (p.is_compacted && sets_retention)
+    if ((cmd->record.flags & (LOG_SETS_MS | LOG_SETS_BYTES)) && is_compacted(cmd))
         fprintf(
             stderr,
             "replog: warning: log %s is a compacted partition: its retention only decides when compaction begins, in place of max.compaction.lag.ms\n",
@@ -309,18 +293,22 @@ static int set_log(const struct log_cmd *cmd) {
 static int delete_log(const struct log_cmd *cmd) {
     const struct cli *cli = cmd->cli;
     replog_error err;
-    struct partition p;
-    bool is_known = find_partition(cmd, &p);
     if (replog_delete_log(cli->client, cmd->name, cmd->force, cli->timeout_ms, &err))
         return cli_failed(err.status, err.text);
-    warn_of_topic(
-        &p, is_known,
-        "the topic is now incomplete, and groups have lost their offsets for this partition. 'replog topic delete' deletes the rest");
-    if (strcmp(cmd->name, GROUP_LOG) == 0)
-        fprintf(
-            stderr,
-            "replog: warning: this has deleted all groups of Kafka's clients, with their offsets\n");
     return cli_print_deleted(cli, cmd->name);
+}
+
+/* Runs set or delete. If the cluster lists no logs now, its leader still checks the name. */
+static int change_one(const struct log_cmd *cmd, const char *verb,
+                      int (*run)(const struct log_cmd *)) {
+    struct log_name name;
+    replog_error err;
+    (void)snprintf(name.text, sizeof name.text, "%s", cmd->name);
+    if (partition_take_name(cmd->cli->client, verb, drops_brief_timeout_ms(cmd->cli), &name,
+                            &err) &&
+        replog_error_cause(&err) == REPLOG_CAUSE_WHOLE_TOPIC)
+        return cli_failed(err.status, err.text);
+    return run(&(struct log_cmd){cmd->cli, name.text, cmd->record, cmd->force, cmd->is_dry_run});
 }
 
 /* ---- The command line */
@@ -419,5 +407,6 @@ int cmd_log(struct cli *cli, int argc, char **argv) {
     if ((!lists || *cmd.name) && !cli_log_name(lists ? "PREFIX" : "NAME", cmd.name))
         return CLI_USAGE;
     int status = cli_connect(cli, NULL);
-    return status ? status : verb->run(&cmd);
+    if (status) return status;
+    return lists || verb->run == create_log ? verb->run(&cmd) : change_one(&cmd, word, verb->run);
 }

@@ -15,8 +15,8 @@ static const char help[] =
     "exit status 1, if there is none. A compacted topic answers from its keys. A topic that keeps\n"
     "no keys is read from start to end.\n"
     "\n"
-    "After a topic was widened, several partitions may have the key. The value with the latest time\n"
-    "is then printed, with a warning. As in Kafka, a tombstone concerns only its own partition.\n"
+    "After a widening, several partitions may have the key. The latest value is then printed, with\n"
+    "a warning. A later tombstone in another partition fails the command.\n"
     "\n"
     "      --partition N  looks only in this partition\n"
     "      --raw          prints exactly the bytes of the value, without a newline\n"
@@ -29,7 +29,7 @@ static const char help[] =
 
 /* The last record of the key in one partition. Only a read sets its offset and its time. */
 struct hit {
-    bool has_value, is_in_store;
+    bool has_value, is_in_store, has_tombstone;
     uint64_t offset;
     int64_t time_ms;
 };
@@ -40,6 +40,7 @@ struct get {
     struct hit hits[REPLOG_MAX_LOGS];
     struct buffer value; /* the one that was found last */
     uint64_t value_index;
+    int64_t time_ms; /* of the chosen value */
     uint64_t others[REPLOG_MAX_LOGS];
 };
 
@@ -53,7 +54,8 @@ static bool note_record(void *user, uint64_t offset, const struct kafka_record *
     struct get *g = user;
     if (slice_compare(r->key, g->key) != 0) return true;
     struct hit *hit = &g->hits[g->walk.index];
-    *hit = (struct hit){r->op == REPLOG_OP_PUT, hit->is_in_store, offset, r->extras.time_ms};
+    *hit = (struct hit){r->op == REPLOG_OP_PUT, hit->is_in_store, r->op == REPLOG_OP_DELETE, offset,
+                        r->extras.time_ms};
     keep_value(g, g->walk.index, r->value);
     return true;
 }
@@ -75,6 +77,23 @@ static replog_status ask_store(struct get *g, uint64_t index) {
     return REPLOG_OK;
 }
 
+/* Reads the others for a tombstone if one partition has the only value. Reads that partition, for
+ * the time of the value, only if there is one. */
+static replog_status search_tombstones(struct get *g) {
+    struct walk *w = &g->walk;
+    uint64_t only = g->value_index;
+    bool is_brief = only == topics_partition_of(g->key, w->n_spans), has_tombstone = false;
+    replog_status status = walk_locate(w, WALK_EARLIEST);
+    const struct span of_value = w->spans[only];
+    for (struct span *s = w->spans; s < w->spans + w->n_spans; s++)
+        s->offset = max_u64(s->offset, topics_search_offset(s->end, w->n_spans, is_brief));
+    w->spans[only].end = 0;
+    if (!status) status = walk_run(w);
+    for (size_t i = 0; i < w->n_spans; i++) has_tombstone |= g->hits[i].has_tombstone;
+    w->spans[only] = of_value;
+    return status || !has_tombstone ? status : walk_run(w);
+}
+
 /* Fills the hits. Reads partitions only if their stores cannot decide. */
 static replog_status search(struct get *g, bool needs_times) {
     struct walk *w = &g->walk;
@@ -88,9 +107,11 @@ static replog_status search(struct get *g, bool needs_times) {
         if (progress_due(&w->progress)) progress_line("%zu of %zu partitions", i, w->n_spans);
     }
     progress_end(&w->progress);
-    if (status || ((n_values < 2 || !needs_times) && !n_unknown)) return status;
+    needs_times &= w->n_spans > 1 && w->topic.partition == ALL_PARTITIONS;
+    if (status || ((n_values == 0 || !needs_times) && !n_unknown)) return status;
+    if (n_values == 1 && !n_unknown) return search_tombstones(g);
     status = walk_locate(w, WALK_EARLIEST);
-    for (size_t i = 0; i < w->n_spans; i++)
+    for (size_t i = 0; !needs_times && i < w->n_spans; i++)
         if (g->hits[i].is_in_store && !g->hits[i].has_value) w->spans[i].end = 0;
     return status ? status : walk_run(w);
 }
@@ -98,7 +119,7 @@ static replog_status search(struct get *g, bool needs_times) {
 /* Puts the latest value into g->value. Among equal times, the partition of Java's client wins. */
 static replog_status choose(struct get *g) {
     struct walk *w = &g->walk;
-    uint64_t best = lookup_partition_of(&w->topic, g->key) % w->n_spans;
+    uint64_t best = topics_partition_of(g->key, w->n_spans);
     for (size_t i = 0; i < w->n_spans; i++)
         if (g->hits[i].has_value &&
             (!g->hits[best].has_value || g->hits[i].time_ms > g->hits[best].time_ms))
@@ -107,12 +128,42 @@ static replog_status choose(struct get *g) {
     if (!hit->has_value)
         return kafka_call_fail(&w->caller, REPLOG_NOT_FOUND, "the key '%.100s' has no value",
                                (const char *)g->key.data);
+    g->time_ms = hit->time_ms;
     if (g->value_index == best) return REPLOG_OK;
     w->spans[best] = (struct span){hit->offset, .end = hit->offset + 1};
     replog_status status = hit->is_in_store ? ask_store(g, best) : walk_run(w);
     if (status || g->value_index == best) return status;
     return kafka_call_fail(&w->caller, REPLOG_ABORTED,
                            "the value was removed during the search: repeat the command");
+}
+
+/* Checks the choice if other partitions have the key, too. A member also knows the order of the
+ * appends, which may favour the key's own partition. Without its answer, the times decide. */
+static replog_status confirm(struct get *g) {
+    struct kafka_caller *k = &g->walk.caller;
+    uint64_t best = g->value_index, own = topics_partition_of(g->key, g->walk.n_spans);
+    size_t n_others = 0, later = SIZE_MAX, size_bytes = 0;
+    for (size_t i = g->walk.n_spans; i-- > 0;) {
+        n_others += i != best && (g->hits[i].has_value || g->hits[i].has_tombstone);
+        if (g->hits[i].has_tombstone && g->hits[i].time_ms >= g->time_ms) later = i;
+    }
+    if (n_others == 0) return REPLOG_OK;
+    struct log_name all;
+    void *value = NULL;
+    (void)snprintf(all.text, sizeof all.text, "%s" TOPICS_ALL_SUFFIX, k->name);
+    client_use_log(k->client, all.text);
+    replog_status status = replog_get(k->client, g->key.data, g->key.size_bytes, false, 0, &value,
+                                      &size_bytes, NULL, &k->err);
+    client_use_log(k->client, "");
+    const struct slice latest = {value, size_bytes};
+    if (!status && best != own && g->hits[own].has_value &&
+        slice_compare(latest, (struct slice){g->value.data, g->value.size_bytes}) != 0)
+        keep_value(g, own, latest);
+    free(value);
+    if (!status || replog_error_cause(&k->err) == REPLOG_CAUSE_LATER_TOMBSTONE) return status;
+    return later == SIZE_MAX ? REPLOG_OK
+                             : kafka_call_fail(k, REPLOG_FAILED_PRECONDITION, TOPICS_TOMBSTONE_TEXT,
+                                               (unsigned)best, (unsigned)later);
 }
 
 static void print_result(struct get *g, bool json, bool is_raw) {
@@ -179,8 +230,8 @@ int topic_get(struct cli *cli, int argc, char **argv) {
     g->walk = (struct walk){.topic = topic, .visit = note_record};
     g->key = slice_of_text(argv[optind]);
     int status = walk_open(&g->walk, cli);
-    if (!status &&
-        (search(g, true) || choose(g) || (g->value.failed && error_no_memory(err, "a value"))))
+    if (!status && (search(g, true) || choose(g) || confirm(g) ||
+                    (g->value.failed && error_no_memory(err, "a value"))))
         status = cli_failed(err->status, err->text);
     if (!status) print_result(g, cli->json, is_raw);
     free_get(g);

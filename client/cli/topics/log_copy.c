@@ -121,6 +121,28 @@ static replog_status fetch_groups(struct copy *c, const struct cli *cli, struct 
     return status;
 }
 
+/* Replaces *name with the stored one, in `stored`. Keeps the cause of an error. */
+static replog_status take_name(struct copy *c, replog_client *client, const char **name,
+                               struct log_name *stored) {
+    (void)snprintf(stored->text, sizeof stored->text, "%s", *name);
+    *name = stored->text;
+    replog_status status = partition_take_name(client, "copy", 0, stored, &c->err);
+    bool is_topic = status && replog_error_cause(&c->err) == REPLOG_CAUSE_WHOLE_TOPIC;
+    return is_topic ? status : copy_explain(c, client, status);
+}
+
+static replog_status take_names(struct copy *c, const struct cli *cli, struct log_name stored[2]) {
+    replog_status status = c->from_log ? copy_connect_source(c, cli) : REPLOG_OK;
+    if (!status && c->from_log) status = take_name(c, c->source, &c->from_log, &stored[0]);
+    if (!status)
+        status = copy_explain(c, c->target, cli_open_client(cli, NULL, &c->target, &c->err));
+    if (!status) status = take_name(c, c->target, &c->name, &stored[1]);
+    replog_client_close(c->source);
+    replog_client_close(c->target);
+    c->source = c->target = NULL;
+    return status;
+}
+
 static replog_status run(struct copy *c, const struct cli *cli, struct positions *all) {
     struct slice topic;
     uint64_t index = 0;
@@ -158,10 +180,14 @@ int cmd_log_copy(struct cli *cli, int argc, char **argv) {
     }
     progress_start(&c.progress);
     struct positions positions = {0};
-    replog_status status = run(&c, cli, &positions);
+    struct log_name names[2];
+    cli->uses_stored_names = true;
+    replog_status status = take_names(&c, cli, names);
+    if (!status) status = run(&c, cli, &positions);
     positions_free(&positions);
     progress_end(&c.progress);
-    bool is_usage = status == REPLOG_INVALID_ARGUMENT && !c.found.id;
+    bool is_usage = status == REPLOG_INVALID_ARGUMENT && !c.found.id &&
+                    replog_error_cause(&c.err) != REPLOG_CAUSE_WHOLE_TOPIC;
     if (is_usage) return cli_usage(NULL, "%s", c.err.text);
     return status ? cli_failed(status, c.err.text) : print_result(&c, cli->json);
 }

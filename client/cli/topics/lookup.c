@@ -49,7 +49,7 @@ replog_status lookup_topic(replog_client *client, struct lookup *t, replog_error
     replog_status status = client_find_log(client, t->name, 0, &first, err);
     if (!status && !old_id) status = lookup_mark(client, t->name, &mark_id, err);
     if (status) return status;
-    if (mark_id) return error_set(err, REPLOG_FAILED_PRECONDITION, LOOKUP_UNFINISHED, t->name);
+    if (mark_id) return error_set(err, REPLOG_FAILED_PRECONDITION, TOPICS_UNFINISHED_TEXT, t->name);
     if (old_id && first.info.id != old_id)
         return error_set(err, REPLOG_NOT_FOUND,
                          "topic %s was deleted meanwhile, or its grant was revoked", t->name);
@@ -64,19 +64,4 @@ replog_status lookup_topic(replog_client *client, struct lookup *t, replog_error
     return error_set(err, REPLOG_NOT_FOUND,
                      "topic %s has no partition %" PRIu64 ": choose one from 0 to %" PRIu64,
                      t->name, t->partition, t->n_partitions - 1);
-}
-
-/* The hash is MurmurHash2 with Kafka's seed. */
-uint64_t lookup_partition_of(const struct lookup *t, struct slice key) {
-    const uint32_t factor = 0x5bd1e995;
-    uint32_t hash = 0x9747b28c ^ (uint32_t)key.size_bytes;
-    size_t at = 0;
-    for (; at + 4 <= key.size_bytes; at += 4) {
-        uint32_t word = get_u32(key.data + at) * factor;
-        hash = hash * factor ^ (word ^ word >> 24) * factor;
-    }
-    for (size_t i = at; i < key.size_bytes; i++) hash ^= (uint32_t)key.data[i] << 8 * (i - at);
-    if (at < key.size_bytes) hash *= factor;
-    hash = (hash ^ hash >> 13) * factor;
-    return ((hash ^ hash >> 15) & INT32_MAX) % t->n_partitions;
 }

@@ -7,8 +7,6 @@
 #include "record/topic_names.h"
 
 #define ALL_PARTITIONS UINT64_MAX
-#define LOOKUP_UNFINISHED                                                                          \
-    "topic %s is an unfinished copy: wait for 'replog topic copy' or replog-import, or repeat it if it has stopped"
 
 /* Set the first two fields, and leave the rest zero. */
 struct lookup {
@@ -32,8 +30,6 @@ replog_status lookup_mark(replog_client *client, const char *topic, uint64_t *id
 /* Creates that mark, and returns its id. ALREADY_EXISTS: a plain log has its name. */
 replog_status lookup_set_mark(replog_client *client, const char *topic, uint64_t *id,
                               replog_error *err);
-/* Returns the partition that Kafka's Java client chooses for a key. */
-uint64_t lookup_partition_of(const struct lookup *t, struct slice key);
 
 static inline struct log_name lookup_log(const char *topic, uint64_t index) {
     return topics_log_name(slice_of_text(topic), index);

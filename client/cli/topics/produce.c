@@ -117,7 +117,7 @@ static replog_status choose_partition(struct produce *p, const struct line_recor
     else if (t->partition != ALL_PARTITIONS)
         p->index = t->partition;
     else if (r->key.size_bytes || replog_extras_empty_key(r->extras))
-        p->index = lookup_partition_of(t, r->key);
+        p->index = topics_partition_of(r->key, t->n_partitions);
     else
         p->index = p->n_keyless++ / STICKY_RECORDS % t->n_partitions;
     if (p->index < t->n_partitions) return REPLOG_OK;
@@ -222,7 +222,7 @@ static int delete_key(struct produce *p, const char *key) {
     bool is_due[REPLOG_MAX_LOGS];
     if (t->partition != ALL_PARTITIONS || !*key) return produce_one(p, key, NULL);
     int status = topic_find_key(p->cli, t, key, is_due);
-    uint64_t own = status ? 0 : lookup_partition_of(t, slice_of_text(key));
+    uint64_t own = status ? 0 : topics_partition_of(slice_of_text(key), t->n_partitions);
     for (t->partition = 0; !status && t->partition < REPLOG_MAX_LOGS; t->partition++)
         if (is_due[t->partition] || t->partition == own) status = produce_one(p, key, NULL);
     return status;

@@ -22,7 +22,7 @@ const char help_topic[] =
     "       replog topic get NAME KEY [OPTION...]\n"
     "       replog topic copy NAME --from LIST [OPTION...]\n"
     "\n"
-    "Acts on all partitions of a topic, which are the logs orders, orders#1, and so on.\n"
+    "Acts on all partitions of a topic, which are the logs orders#0, orders#1, and so on.\n"
     "A name has 1 to 122 letters, digits, and characters of .-_\n"
     "A change needs the right admin for all partitions. If it is interrupted, repeat the\n"
     "command. --timeout limits the time without progress.\n"
@@ -167,6 +167,7 @@ static int run(struct cli *cli, struct topic_cmd *cmd, const struct verb *verb) 
 }
 
 int cmd_topic(struct cli *cli, int argc, char **argv) {
+    cli->uses_stored_names = true;
     int index = verb_index(argv[1], verb_names);
     if (index >= 0 && verbs[index].command) return verbs[index].command(cli, argc - 1, argv + 1);
     if (verb_index(argv[1], "restore undelete backup") >= 0)

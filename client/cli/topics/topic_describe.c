@@ -33,7 +33,8 @@ static struct settings summarize(struct topic_cmd *cmd, struct slice name) {
     const struct listed_log *mark =
         catalog_log(&cmd->catalog, slice_of_text(topics_log_name(name, TOPICS_COPY_MARK).text));
     if (mark && mark->topic[TOPIC_LAST_PARTITION])
-        fprintf(stderr, "replog: warning: " LOOKUP_UNFINISHED "\n", topics_log_name(name, 0).text);
+        fprintf(stderr, "replog: warning: " TOPICS_UNFINISHED_TEXT "\n",
+                topics_log_name(name, 0).text);
     else if (s.n_partitions < n)
         fprintf(stderr,
                 "replog: warning: topic %s lacks %" PRIu64

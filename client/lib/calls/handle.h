@@ -19,6 +19,9 @@ static inline const char *client_log_of(const replog_client *handle) {
 }
 /* Returns INVALID_ARGUMENT unless a log may have that name. */
 replog_status client_check_log_name(const char *name, replog_error *err);
+/* Implements replog_client_log, without a check of the name. */
+replog_status client_new_handle(replog_client *client, const char *name, replog_client **handle,
+                                replog_error *err);
 /* Returns an error if the client was inherited or closed. Must be called without the lock. */
 replog_status client_check_open(replog_client *c, replog_error *err);
 /* Returns the status of a failed call of the service Logs. Adds the name of a missing log to its

@@ -16,6 +16,9 @@ void client_skip_refusing(replog_client *c);
 /* Makes the client itself work like a handle of that log. The name must be valid. Call it before
  * the first call. */
 void client_use_log(replog_client *c, const char *name);
+/* Lets the name of a topic mean its partition 0, as in a list of logs, at any feature level.
+ * It is for commands that know the partitions. Call it before the first append. */
+void client_use_stored_names(replog_client *c);
 /* Does the same as replog_get, and sets *expires_us as replog_values_expiries does. */
 replog_status client_get(replog_client *client, const void *key, size_t key_bytes, bool stale,
                          uint32_t timeout_ms, void **value, size_t *value_bytes, uint64_t *seq,

@@ -6,6 +6,7 @@ import { parseEndpoints } from "./endpoints.js";
 import { expected, noLog, positive, ReplogError, validate, validateName } from "./errors.js";
 import { Log, type Shared } from "./log.js";
 import { checked } from "./options.js";
+import { Topic } from "./topic.js";
 import { Turns } from "./turns.js";
 import type { ClientOptions, LogInfo, LogOptions, LogSettings, Session } from "./types.js";
 import { Window } from "./window.js";
@@ -59,6 +60,14 @@ export class Client extends Log {
   log(name: string): Log {
     validateName("log name", name);
     return new Log(this.#shared, name);
+  }
+
+  /**
+   * Returns the topic with this name, likewise. Calls of `log(name)` fail with the code
+   * "whole-topic" if it has several partitions.
+   */
+  topic(name: string): Topic {
+    return new Topic(this.#shared, name);
   }
 
   /**

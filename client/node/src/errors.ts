@@ -139,10 +139,15 @@ export function isOutage(error: unknown): boolean {
   return error instanceof ReplogError && OUTAGES.includes(error.status);
 }
 
+/** Ends the name of a whole topic in a request. */
+export const ALL_PARTITIONS = "#*";
+
 /** Returns the error for a missing log. */
 export function noLog(name: string, detail = "create it with createLog()"): ReplogError {
-  return new ReplogError("NOT_FOUND", `there is no log ${name}: ${detail}`, "not-applied",
-    { code: "no-log" });
+  const text = name.endsWith(ALL_PARTITIONS)
+    ? `there is no topic ${name.replace(ALL_PARTITIONS, "")}, or it lacks a partition: call create()`
+    : `there is no log ${name}: ${detail}`;
+  return new ReplogError("NOT_FOUND", text, "not-applied", { code: "no-log" });
 }
 
 /** Returns a caught ReplogError. Throws anything else again, because that is a bug. */

@@ -13,6 +13,7 @@ export { formatPosition, parsePosition } from "./position.js";
 export type { OnDone, Producer } from "./producer.js";
 export type { Reader, Scan } from "./reader.js";
 export type { Handler, RunOptions } from "./runner.js";
+export type { Topic } from "./topic.js";
 export * from "./types.js";
 export type { Worker } from "./worker.js";
 

@@ -5,7 +5,7 @@ import type { RunOptions } from "./runner.js";
 import type {
   AppendOptions, ClientOptions, ConsumerOptions, DeleteOptions, FailOptions, JobSettings,
   LogOptions, LogSettings, ProducerOptions, ReadOptions, ReleaseOptions, ScanOptions, SendOptions,
-  Tls, WorkOptions, WriteOptions,
+  Tls, TopicOptions, WorkOptions, WriteOptions,
 } from "./types.js";
 
 /** Returns the names of the options in T. The compiler ensures that none is missing. */
@@ -51,6 +51,7 @@ const KNOWN = {
   }),
   setLog: names<LogSettings>({ retainMs: 1, retainBytes: 1, compression: 1, maxMessageBytes: 1 }),
   deleteLog: ["force"],
+  create: names<TopicOptions>({ partitions: 1, settings: 1 }),
 };
 
 const FLAGS = ["fixedEndpoints", "stale", "reverse", "fromEnd", "follow", "hold", "shared",

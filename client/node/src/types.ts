@@ -413,6 +413,13 @@ export interface LogOptions extends LogSettings {
   noKv?: boolean;
 }
 
+/** A new topic. The members have the defaults. */
+export interface TopicOptions {
+  partitions?: number;
+  /** By Kafka's names, such as `{ "cleanup.policy": "compact" }`. */
+  settings?: Record<string, string | number | bigint | boolean>;
+}
+
 /** A named log, with its settings and its size. */
 export interface LogInfo extends Required<Omit<LogOptions, "maxMessageBytes">> {
   name: string;

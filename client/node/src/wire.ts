@@ -50,6 +50,8 @@ export interface Replies {
   SetLog: { info: RawLogInfo };
   DeleteLog: object;
   ListLogs: { logs: RawLogInfo[]; more: boolean };
+  CreateTopic: { created: boolean };
+  CountPartitions: { partitions: number };
   Work: {
     jobs: { record: ReadRecord; attempt: number; token: bigint }[];
     lost: { seq: bigint; finished: boolean }[];

@@ -7,7 +7,7 @@
 """
 
 from ._batch import Ack, Condition, Write, delete, put
-from ._client import Client, Log
+from ._client import Client, Log, Topic
 from ._errors import (CompactedWarning, ConditionFailed, LeaseLost, Outcome, ReplogError,
                       SessionTakenOver, Status, TruncatedWarning)
 from ._producer import Producer
@@ -21,6 +21,6 @@ __all__ = [
     "Ack", "Appended", "Client", "CompactedWarning", "Condition", "ConditionFailed", "Consumer",
     "Holder", "Job", "JobBatch", "JobCounts", "JobInfo", "LeaseLost", "Log", "LogInfo", "Outcome",
     "Pair", "Pairs", "Position", "Producer", "Reader", "Record", "ReplogError", "Scan", "Session",
-    "SessionTakenOver", "Status", "Timer", "Tls", "TruncatedWarning", "Truncation", "Worker",
-    "Write", "delete", "put",
+    "SessionTakenOver", "Status", "Timer", "Tls", "Topic", "TruncatedWarning", "Truncation",
+    "Worker", "Write", "delete", "put",
 ]

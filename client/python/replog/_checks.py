@@ -69,6 +69,14 @@ def checked_name(name: str, what: str = "the name of the log") -> str:
     return name
 
 
+def checked_topic(name: str) -> str:
+    """Returns a valid name of a topic, or raises "INVALID_ARGUMENT"."""
+    if not (isinstance(name, str) and re.fullmatch(r"(?a)(?!\.\.?$)[\w.-]{1,122}", name)):
+        raise ReplogError("INVALID_ARGUMENT", f"the name of the topic is {shown(name, str)}: use 1 "
+                                              "to 122 letters, digits, and ._-")
+    return name
+
+
 def checked_number(name: str, number: int, lowest: int = 0, bits: int = 64) -> int:
     if isinstance(number, bool) or not (isinstance(number, int) and lowest <= number < 1 << bits):
         raise ReplogError("INVALID_ARGUMENT", f"{name} is {shown(number, int)}: use an integer "

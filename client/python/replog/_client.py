@@ -1,13 +1,14 @@
 """The synchronous client."""
 
 import threading
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import Future
 from typing import Self
 
 from ._batch import Ack, Condition, Write
-from ._checks import checked_name
+from ._checks import checked_name, checked_topic
 from ._core import Core
+from ._errors import ALL_PARTITIONS
 from ._extras import Duration
 from ._io import Threads, run
 from ._producer import Producer
@@ -309,6 +310,56 @@ class Log:
         run(self._core.leave_log(exception_type))
 
 
+class Topic:
+    """All partitions of a topic, as Kafka's clients see it, from `Client.topic`.
+
+    The caller needs the right to all partitions. If the topic does not exist, calls raise
+    "NOT_FOUND" with the cause "no-log".
+    """
+
+    def __init__(self, core: Core, name: str) -> None:
+        self.name: str = checked_topic(name)
+        self._core: Core = core
+        self._all = Log(core, name + ALL_PARTITIONS)
+
+    def create(self, *, partitions: int | None = None,
+               settings: Mapping[str, str | int] | None = None,
+               timeout: float | None = None) -> bool:
+        """Creates the topic with Kafka's settings, such as {"cleanup.policy": "compact"}.
+
+        The members have the defaults. Returns false if the topic exists with the given values, and
+        raises "ALREADY_EXISTS" if it has others.
+        """
+        return run(self._core.create_topic(self.name, partitions, settings, timeout))
+
+    def partitions(self, *, timeout: float | None = None) -> list[Log]:
+        """Returns the log of each partition, for readers and consumers: NAME#0, NAME#1, ..."""
+        return [Log(self._core, log) for log in run(self._core.partitions(self.name, timeout))]
+
+    def append(self, *writes: Write, conditions: Sequence[Condition] = (), ack: Ack = "quorum",
+               timeout: float | None = None) -> Appended:
+        """Is like `Log.append`, also if the topic is widened meanwhile.
+
+        Each key goes to the partition that Kafka's Java client chooses. Writes without a key share
+        any partition. A batch can reach 64 partitions. A condition must name its log.
+        """
+        return self._all.append(*writes, conditions=conditions, ack=ack, timeout=timeout)
+
+    def submit(self, *writes: Write, conditions: Sequence[Condition] = (), ack: Ack = "quorum",
+               timeout: float | None = None) -> Future[Appended]:
+        """Begins an `append`, like `Log.submit`."""
+        return self._all.submit(*writes, conditions=conditions, ack=ack, timeout=timeout)
+
+    def get(self, key: bytes | str, *, timeout: float | None = None) -> Pair | None:
+        """Returns the latest value of a key in any partition, or None.
+
+        Raises "FAILED_PRECONDITION" with the cause "later-tombstone" if another partition has
+        deleted the key since. Reads the whole topic if that is not compacted, or if the value is
+        in another partition than `append` would choose.
+        """
+        return self._all.get(key, timeout=timeout)
+
+
 class Client(Log):
     """A connection to a cluster, which finds the leader and retries without duplicates.
 
@@ -354,6 +405,13 @@ class Client(Log):
         keep their order across logs. A name has 1 to 128 letters, digits, and .-_:/@+=#
         """
         return Log(self._core, checked_name(name))
+
+    def topic(self, name: str) -> Topic:
+        """Returns a handle of a topic, which shares the session like those of `log`.
+
+        `log(name)` of a topic with several partitions fails with the cause "whole-topic".
+        """
+        return Topic(self._core, name)
 
     def create_log(self, name: str, *, retain_ms: int = 0, retain_bytes: int = 0,
                    no_kv: bool = False, compression: str | None = None,

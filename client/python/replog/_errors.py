@@ -14,6 +14,7 @@ REFUSALS: frozenset[Status] = frozenset({
     "INVALID_ARGUMENT", "NOT_FOUND", "ALREADY_EXISTS", "PERMISSION_DENIED", "FAILED_PRECONDITION",
     "OUT_OF_RANGE", "UNIMPLEMENTED", "UNAUTHENTICATED",
 })
+ALL_PARTITIONS = "#*"  # ends the name of a whole topic in a request
 
 
 class ReplogError(Exception):
@@ -92,6 +93,9 @@ class CompactedWarning(UserWarning):
 
 def no_log_error(name: str) -> ReplogError:
     """Returns the error for a named log that does not exist."""
+    if name.endswith(ALL_PARTITIONS):
+        return ReplogError("NOT_FOUND", f"there is no topic {name.removesuffix(ALL_PARTITIONS)}, "
+                                        "or it lacks a partition: call create", cause="no-log")
     return ReplogError("NOT_FOUND", f"there is no log {name}: create it with create_log",
                        cause="no-log")
 

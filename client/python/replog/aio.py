@@ -6,16 +6,17 @@
 
 import asyncio
 import sys
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
 from math import inf
 from time import monotonic
 from typing import Self, TypeVar
 
 from ._batch import Ack, Condition, Write
-from ._checks import checked_name, checked_number, checked_real, checked_size
+from ._checks import checked_name, checked_number, checked_real, checked_size, checked_topic
 from ._copies import copies_conditions, copies_record
 from ._core import Core
 from ._endings import INTERRUPTED, RELEASE, raised
+from ._errors import ALL_PARTITIONS
 from ._extras import Duration, Headers, checked_extras
 from ._leases import MAX_JOBS
 from ._loop import Loop
@@ -28,7 +29,7 @@ from ._types import (Appended, Consumer, JobInfo, LogInfo, Pair, Pairs, Position
                      Timer, Truncation)
 from ._worker import BaseJob, BaseJobBatch, BaseWorker
 
-__all__ = ["Client", "Job", "JobBatch", "Log", "Producer", "Reader", "Scan", "Worker"]
+__all__ = ["Client", "Job", "JobBatch", "Log", "Producer", "Reader", "Scan", "Topic", "Worker"]
 
 _Batch = TypeVar("_Batch")
 _TURN_S = 0.005  # a task that only sends lets the event loop run at this interval
@@ -448,6 +449,41 @@ class Log:
         await self._core.leave_log(exception_type)
 
 
+class Topic:
+    """Is like `replog.Topic`."""
+
+    def __init__(self, core: Core, name: str) -> None:
+        self.name: str = checked_topic(name)
+        self._core: Core = core
+        self._all = Log(core, name + ALL_PARTITIONS)
+
+    async def create(self, *, partitions: int | None = None,
+                     settings: Mapping[str, str | int] | None = None,
+                     timeout: float | None = None) -> bool:
+        """Creates the topic, unless it exists with the given values. Returns true if it is new."""
+        return await self._core.create_topic(self.name, partitions, settings, timeout)
+
+    async def partitions(self, *, timeout: float | None = None) -> list[Log]:
+        """Returns the log of each partition."""
+        return [Log(self._core, log) for log in await self._core.partitions(self.name, timeout)]
+
+    @copies_conditions
+    async def append(self, *writes: Write, conditions: Sequence[Condition] = (),
+                     ack: Ack = "quorum", timeout: float | None = None) -> Appended:
+        """Appends one atomic batch to the partitions of its keys, and waits until it is durable."""
+        return await self._all.append(*writes, conditions=conditions, ack=ack, timeout=timeout)
+
+    @copies_conditions
+    async def submit(self, *writes: Write, conditions: Sequence[Condition] = (),
+                     ack: Ack = "quorum", timeout: float | None = None) -> asyncio.Future[Appended]:
+        """Begins an `append`, and waits only for space in the window."""
+        return await self._all.submit(*writes, conditions=conditions, ack=ack, timeout=timeout)
+
+    async def get(self, key: bytes | str, *, timeout: float | None = None) -> Pair | None:
+        """Returns the latest value of a key in any partition, or None."""
+        return await self._all.get(key, timeout=timeout)
+
+
 class Client(Log):
     """Is like `replog.Client`. It belongs to the event loop that first uses it.
 
@@ -469,6 +505,10 @@ class Client(Log):
     def log(self, name: str) -> Log:
         """Returns a handle of a named log, without a call to the cluster."""
         return Log(self._core, checked_name(name))
+
+    def topic(self, name: str) -> Topic:
+        """Returns a handle of a topic, without a call to the cluster."""
+        return Topic(self._core, name)
 
     async def create_log(self, name: str, *, retain_ms: int = 0, retain_bytes: int = 0,
                          no_kv: bool = False, compression: str | None = None,

@@ -382,6 +382,18 @@ class Consumer(_message.Message):
     time_limit_ms: int
     def __init__(self, name: _Optional[str] = ..., next_seq: _Optional[int] = ..., hold: bool = ..., hold_limit_bytes: _Optional[int] = ..., lost: bool = ..., deleted: bool = ..., lag: _Optional[int] = ..., shared: bool = ..., ordered: bool = ..., lease_ms: _Optional[int] = ..., attempts: _Optional[int] = ..., jobs: _Optional[_Union[JobCounts, _Mapping]] = ..., time_limit_ms: _Optional[int] = ..., backoff: _Optional[_Union[Backoff, _Mapping]] = ..., dead_letter: _Optional[str] = ..., paused: bool = ...) -> None: ...
 
+class CountPartitionsReply(_message.Message):
+    __slots__ = ["partitions"]
+    PARTITIONS_FIELD_NUMBER: _ClassVar[int]
+    partitions: int
+    def __init__(self, partitions: _Optional[int] = ...) -> None: ...
+
+class CountPartitionsRequest(_message.Message):
+    __slots__ = ["log"]
+    LOG_FIELD_NUMBER: _ClassVar[int]
+    log: str
+    def __init__(self, log: _Optional[str] = ...) -> None: ...
+
 class CreateConsumerReply(_message.Message):
     __slots__ = ["consumer"]
     CONSUMER_FIELD_NUMBER: _ClassVar[int]
@@ -423,6 +435,22 @@ class CreateLogRequest(_message.Message):
     retain_ms: int
     topic_settings: _containers.RepeatedScalarFieldContainer[int]
     def __init__(self, retain_ms: _Optional[int] = ..., retain_bytes: _Optional[int] = ..., no_kv: bool = ..., first_offset: _Optional[int] = ..., topic_settings: _Optional[_Iterable[int]] = ..., compression: _Optional[_Union[Compression, str]] = ..., max_message_bytes: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
+
+class CreateTopicReply(_message.Message):
+    __slots__ = ["created"]
+    CREATED_FIELD_NUMBER: _ClassVar[int]
+    created: bool
+    def __init__(self, created: bool = ...) -> None: ...
+
+class CreateTopicRequest(_message.Message):
+    __slots__ = ["partitions", "settings", "topic"]
+    PARTITIONS_FIELD_NUMBER: _ClassVar[int]
+    SETTINGS_FIELD_NUMBER: _ClassVar[int]
+    TOPIC_FIELD_NUMBER: _ClassVar[int]
+    partitions: int
+    settings: _containers.RepeatedCompositeFieldContainer[TopicSetting]
+    topic: str
+    def __init__(self, topic: _Optional[str] = ..., partitions: _Optional[int] = ..., settings: _Optional[_Iterable[_Union[TopicSetting, _Mapping]]] = ...) -> None: ...
 
 class DeleteConsumerReply(_message.Message):
     __slots__ = ["prepared_seq"]
@@ -1349,6 +1377,14 @@ class Timer(_message.Message):
     records: int
     seq: int
     def __init__(self, seq: _Optional[int] = ..., due_us: _Optional[int] = ..., kind: _Optional[_Union[TimerKind, str]] = ..., records: _Optional[int] = ..., bytes: _Optional[int] = ..., key: _Optional[bytes] = ..., content: _Optional[bytes] = ...) -> None: ...
+
+class TopicSetting(_message.Message):
+    __slots__ = ["name", "value"]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    VALUE_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    value: str
+    def __init__(self, name: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
 
 class TruncateReply(_message.Message):
     __slots__ = ["first_seq", "held_by", "requested"]

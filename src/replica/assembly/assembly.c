@@ -115,6 +115,7 @@ replog_status replica_open(const struct replica_options *options, const struct r
     r->observer = observer;
     mutex_init(&r->view_lock);
     compressed_logs_init(&r->compressed);
+    topic_widths_init(&r->widths);
     holes_init(&r->damage.holes);
     r->pace.bytes_per_s = options->copy_rate;
     r->inbox = (struct inbox){.io = io, .help = replica_help, .fail = replica_fail, .user = r};
@@ -151,6 +152,7 @@ static replog_status open_core(struct replica *r, replog_error *err) {
     replog_status status = core_open(&options, r->wal, r->applier, clock_mono_ms(), &r->core, err);
     if (status != REPLOG_OK) return status;
     core_view(r->core, &r->view);
+    topic_widths_update(&r->widths, r->core);
     publish_ailments(r);
     /* Saved before the clocks can jump, and before new records get the numbers of lost ones. */
     age_file_set(r->ages, core_ages(r->core));
@@ -278,6 +280,7 @@ static replog_status make_loop(struct replica *r, replog_error *err) {
                                                     .seed = r->seed,
                                                     .streams = r->streams,
                                                     .stats = &r->stats,
+                                                    .widths = &r->widths,
                                                     .observer = r->observer,
                                                     .publish = publish,
                                                     .idle = idle,
@@ -423,6 +426,7 @@ void replica_free(struct replica *r) {
     queue_destroy(&r->inbox.events);
     mutex_destroy(&r->view_lock);
     compressed_logs_free(&r->compressed);
+    topic_widths_free(&r->widths);
     holes_free(&r->damage.holes);
     free(r);
 }

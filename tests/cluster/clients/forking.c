@@ -9,6 +9,7 @@
 #include <replog/logs.h>
 #include <replog/records.h>
 #include <replog/timers.h>
+#include <replog/topics.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -107,6 +108,7 @@ static void use_inherited(replog_client *c, replog_client *log, replog_reader *r
     REFUSED(replog_list_logs(log, NULL, 0, &(replog_log_info *){0}, &(size_t){0}, &err));
     REFUSED(
         replog_get_many(log, &(replog_key){"k", 1}, 1, false, 0, &(replog_value *){0}, NULL, &err));
+    REFUSED(replog_client_topic(c, "a", &(replog_client *){0}, &err));
     REFUSED(replog_count_timers(c, "a", 0, NULL, NULL, NULL, &err));
     REFUSED(replog_timers_open(log, &(replog_timers *){0}, &err));
     REFUSED(replog_jobs_open(log, "w", 0, &(replog_jobs *){0}, &err));
