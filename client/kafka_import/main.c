@@ -84,6 +84,7 @@ static int run(struct import *im, int verb) {
     const replog_client_options options = {
         .session_name = IMPORT_LOG, .window = REPLOG_MAX_INFLIGHT, .window_bytes = UINT64_MAX};
     cli_catch_signals();
+    im->cli.uses_stored_names = true;
     /* Before cli_connect, whose hints for errors concern replog. */
     int failed = connection_open(im) ? cli_failed(im->k.err.status, im->k.err.text)
                                      : cli_connect(&im->cli, &options);

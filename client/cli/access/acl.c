@@ -218,7 +218,8 @@ static int check_names(const struct acl_options *o) {
         if (r->resource != ACL_TOPIC || r->pattern != ACL_LITERAL) continue;
         if (strcmp(name, GROUP_LOG) == 0)
             return cli_usage(NULL, "no ACL covers the log of Kafka's groups: use --group");
-        if (topics_split_name(name, &(struct slice){0}, &index) && index > 0)
+        if ((topics_split_name(name, &(struct slice){0}, &index) && index > 0) ||
+            topics_split_suffix(slice_of_text(name), TOPICS_FIRST_SUFFIX, &(struct slice){0}))
             return cli_usage(NULL, "an ACL covers all partitions of a topic: omit '%s'",
                              strrchr(name, '#'));
     }
