@@ -9,6 +9,7 @@ from kafka_transactions import PRODUCER_FENCED
 from model import DAY_MS
 from rows import HOUR_MS
 from running import Worker
+from stage import refused
 
 
 def topic(row, verb, *options):
@@ -42,7 +43,7 @@ def described(row):
 def deleted(row):
     if row.name == "queue":
         topic(row, "delete").fails("FAILED_PRECONDITION", "holds")
-        row.stage.cli("consumer", "delete", Worker.NAME, log=row.topic).ok()
+        row.stage.cli("consumer", "delete", Worker.NAME, log=row.log.address).ok()
     for name in dict.fromkeys(log.topic for log in row.logs):
         row.stage.cli("topic", "delete", name).ok()
     create_again(row)
@@ -53,7 +54,12 @@ def widened(row, *options):
     member: after a rebalance, librdkafka 2.0 begins at the cached start of the deleted topic."""
     n = len(row.partitions)
     topic(row, "set", "--partitions", n + 1, *options).ok()
-    new = dataclasses.replace(row.LOGS[0], partition=n, retain_ms=row.log.retain_ms)
+    new = dataclasses.replace(row.LOGS[0], partition=n, retain_ms=row.log.retain_ms, is_wide=False)
+    if not row.log.is_wide:
+        with refused("INVALID_ARGUMENT", "whole-topic"):
+            row.log.on(row.client).list_consumers()
+        row.log.is_wide = True
+        row.start_native()
     for log in (*row.partitions, new):
         log.check_native(row.stage.admin)
         log.check_kafka(row.stage.kafka())

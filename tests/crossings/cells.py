@@ -21,11 +21,11 @@ from stock_grpc import fails
 GROUP_LOG = "#kafka"
 
 
-def check_warning(row, result):
-    """Checks that a command succeeds, and warns exactly if it reaches only a part of a topic."""
-    sound(("only partition" in result.ok().text) == (len(row.partitions) > 1),
-          f"the warning is wrong for a topic of {len(row.partitions)} logs: {result}")
-    return result
+def on_log(log, run):
+    """Runs a command with the name of a log. That of a topic with several partitions must fail."""
+    if log.is_wide:
+        run(log.name).fails("INVALID_ARGUMENT", log.address)
+    return run(log.address).ok()
 
 
 def check_usage_error(result, words):
@@ -47,7 +47,7 @@ def all_clients_go_on(row):
 
 
 def set_log(row, log, retain_ms):
-    check_warning(row, row.stage.cli("log", "set", log.name, "--retain-ms", f"{retain_ms}ms"))
+    on_log(log, lambda name: row.stage.cli("log", "set", name, "--retain-ms", f"{retain_ms}ms"))
     log.retain_ms = retain_ms
 
 
@@ -96,7 +96,7 @@ def drops_read_records(row):
         (offset,) = log.positions.values()
         seq = log.seq(offset) - 1 if offset < log.end else row.stage.c.status()["commit_seq"]
         checkpoint_of(row.stage.c, seq)
-        result = check_warning(row, row.stage.cli("truncate", "--upto", seq, log=log.name))
+        result = on_log(log, lambda name: row.stage.cli("truncate", "--upto", seq, log=name))
         holders += [holder["consumer"] for holder in result.json[0]["held_by"] if not holder["id"]]
         log.drop_before(offset)
         row.check()
@@ -153,7 +153,7 @@ def create_again(row):
 
 def begins_empty(row, rows, *options):
     for log in row.logs:
-        check_warning(row, row.stage.cli("log", "delete", log.name, *options))
+        on_log(log, lambda name: row.stage.cli("log", "delete", name, *options))
     create_again(row)
 
 
@@ -161,7 +161,8 @@ def unhealthy_until_deleted_whole(row, rows):
     stage = row.stage
     wait(stage.is_healthy, 10, "the cluster is healthy")
     try:
-        check_warning(row, stage.cli("log", "delete", row.logs[1].name))
+        stage.cli("log", "delete", row.topic).fails("replog topic delete")
+        stage.cli("log", "delete", row.logs[1].name).ok()
         wait(lambda: not stage.is_healthy(), 10, "the health shows the missing partition", 0.1)
         row.log.check_kafka(stage.kafka())
     finally:  # the other rows need a healthy cluster
@@ -179,9 +180,10 @@ def refused_without_force(row, rows):
 
 def all_groups_begin_again(row, rows):
     for other in filter(lambda r: r.log.undecided, rows):
-        row.stage.cli("log", "delete", GROUP_LOG).fails("FAILED_PRECONDITION", "open transactions")
+        row.stage.cli("log", "delete", GROUP_LOG, "--force").fails("open transactions")
         other.commit()
-    row.stage.cli("log", "delete", GROUP_LOG).ok()
+    row.stage.cli("log", "delete", GROUP_LOG).fails("FAILED_PRECONDITION", "--force")
+    row.stage.cli("log", "delete", GROUP_LOG, "--force").ok()
     for other in rows:
         for log in other.logs:
             log.commits.clear()
@@ -201,7 +203,7 @@ def in_order_of_copy(row):
 
 def copied(row, twins, *options):
     for log in in_order_of_copy(row):
-        result = check_warning(row, copy_log(row, twins, log.name, *options))
+        result = on_log(log, lambda name: copy_log(row, twins, name, *options))
         equal((result.json[0]["timers"], "timers" in result.text), (len(log.timers), False),
               f"the timers, and a warning of them in {result.text!r}")
     expect_copy(row, twins)
@@ -246,7 +248,7 @@ def copied_into_existing_and_new_topic(row, twins):
 def copied_but_refuses_plain_target(row, twins):
     plain, target = Log(f"plain-{row.name}", has_keys=True), twins[row].stage
     target.admin.create_log(plain.name)
-    copy_log(row, twins, plain.name, "--from-log", row.topic).fails("FAILED_PRECONDITION")
+    copy_log(row, twins, plain.name, "--from-log", row.log.address).fails("FAILED_PRECONDITION")
     plain.check_native(target.admin)
     copied_into_existing_and_new_topic(row, twins)
 
@@ -262,8 +264,6 @@ def copy_refuses_group_log(row, twins):
 
 def pipe(row, twins, name, command):
     export = row.stage.cli(command, log=name).ok()
-    if name != GROUP_LOG:
-        check_warning(row, export)
     return twins[row].stage.cli("append", "--file", "-", "--format", "json", log=name,
                                 stdin=export.out)
 
@@ -273,9 +273,9 @@ def records_imported(row, twins, with_keys=False):
     twins[row].create()
     for log, new in zip(row.logs, twins[row].logs):
         if with_keys:
-            pipe(row, twins, log.name, "scan").ok()
+            pipe(row, twins, log.address, "scan").ok()
             new.add(Record(*pair, time=None) for pair in log.keys())
-        pipe(row, twins, log.name, "read").ok()
+        pipe(row, twins, log.address, "read").ok()
         new.add(log.visible(log.first))
 
 
@@ -339,7 +339,7 @@ def records_stay_local(row):
 def check_writes_lack_space(row):
     """The running producer repeats its records until the column has made room."""
     leader = Logs(row.stage.t, row.stage.c.leader())  # the library would retry until its deadline
-    fails(lambda: leader.put(row.log.name, b"refused"), "RESOURCE_EXHAUSTED")
+    fails(lambda: leader.put(row.log.address, b"refused"), "RESOURCE_EXHAUSTED")
     if row.topic:
         equal(row.stage.kafka().produce(row.topic, batch(records("refused"))), (wire.STORAGE, -1),
               "Kafka's refusal")

@@ -13,6 +13,7 @@ from damage import flip_runs, flip_table
 from harness import equal, free_port, needs, wait
 from http_port import metric
 from kafka_clusters import bootstrap
+from model import Log
 from named_logs import SMALL_WAL
 from operations import LEVEL, change, waits_at
 from rows import records
@@ -137,6 +138,10 @@ def topic_consume(x):
 
 
 def topic_get(x):
+    topic_produce(x)
+
+
+def library_topic(x):
     topic_produce(x)
 
 
@@ -334,14 +339,20 @@ def upgrade(x):
     x.stage.configure(*SMALL_WAL)
     new_rows = [row for row in x.rows if old.level < row.LEVEL]
     x.rows = [row for row in x.rows if row not in new_rows]
+    Log.has_first_name = old.level > 16
     x.begin()
     x.stage.turn_over_wal()
     for node in x.stage.c.nodes:
         node.program = None
     x.stage.configure(*SMALL_WAL)
     _restart_in_turn(x)
+    wide_rows = [row for row in x.rows if row.log.address == row.topic and row.log.is_wide]
+    x.rows = [row for row in x.rows if row not in wide_rows]  # their clients need other names now
     with x.traffic():
         done = x.stage.cli("upgrade").ok().json[0]
+    Log.has_first_name = True
+    x.rows += wide_rows
+    x.each(lambda row: row in wide_rows and row.start_native())
     equal((done["previous_level"], done["feature_level"]), (old.level, LEVEL), "the levels")
     x.begin_rows(new_rows)
     x.cross()

@@ -3,6 +3,7 @@
 import dataclasses
 import itertools
 import warnings
+from typing import ClassVar
 
 from harness import becomes, equal, sound
 from kafka_transactions import FILLER_KEY, read_isolated
@@ -50,10 +51,17 @@ class Log:
     returned: list = empty(list)  # the offset and seq of jobs that were dead letters
     timers: list = empty(list)  # the kind and key of each
     stamps: dict = empty(dict)  # the seq and append time of records, from their first read
+    is_wide: bool = False  # it is the first of several partitions
+    has_first_name: ClassVar[bool] = True  # the cluster's level has names like orders#0
 
     @property
     def name(self):
         return f"{self.topic}#{self.partition}" if self.partition else self.topic
+
+    @property
+    def address(self):
+        """Returns the name for a call of replog's clients."""
+        return f"{self.topic}#0" if self.is_wide and self.has_first_name else self.name
 
     @property
     def end(self):
@@ -71,7 +79,7 @@ class Log:
         return next((r.offset for r in self.visible(offset)), max(offset, self.stable))
 
     def on(self, client):
-        return client.log(self.name) if self.name else client
+        return client.log(self.address) if self.name else client
 
     def add(self, records):
         """Returns the records with their places."""

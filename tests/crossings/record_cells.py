@@ -7,6 +7,7 @@ import cells
 from harness import equal
 from kafka_groups import Group
 from kafka_wire import PAST, Record
+from stage import refused, replog
 from topic_commands import bytes_of, consume, produce_lines
 
 
@@ -31,17 +32,45 @@ def consumed(row):
                           "`topic consume`")
 
 
-def last_values_found(row):
-    """Keys outlast their records only in a log that keeps keys."""
+def last_values(row):
+    """Returns the value of each key: None if it has none, and False if a tombstone contradicts it.
+    Keys outlast their records only in a log that keeps keys."""
     last = [r for log in row.partitions
             for r in {r.key: r for r in log.visible(0 if log.has_keys else log.start)}.values()]
-    for key in {r.key for r in last if r.key and b"\0" not in r.key}:
+    found = {}
+    for r in sorted((r for r in last if r.key and b"\0" not in r.key), key=lambda r: r.time):
+        found[r.key] = False if r.value is None and found.get(r.key) is not None else r.value
+    return found
+
+
+def last_values_found(row):
+    for key, value in last_values(row).items():
         result = row.stage.cli("topic", "get", row.topic, key.decode())
-        if found := [r for r in last if r.key == key and r.value is not None]:
-            equal(bytes_of(result.ok().json[0], "value"), max(found, key=lambda r: r.time).value,
-                  f"the value of {key}")
+        if isinstance(value, bytes):
+            equal(bytes_of(result.ok().json[0], "value"), value, f"the value of {key}")
         else:
-            result.fails("NOT_FOUND")
+            result.fails("NOT_FOUND" if value is None else "later tombstone")
+
+
+def is_no_topic_of_library(row):
+    with refused("INVALID_ARGUMENT"):
+        row.client.topic("")
+
+
+def appended_and_found(row):
+    topic = row.stage.admin.topic(row.topic)
+    equal(len(topic.partitions()), len(row.partitions), "the partitions")
+    topic.append(replog.put("fine", "1", event_time_ms=PAST))
+    (log,) = [x for x in row.partitions if x.info(row.stage.admin).appended_records > x.end]
+    log.add([Record(b"fine", b"1")])
+    if row.log.undecided:
+        row.commit()
+    for key, value in last_values(row).items():
+        if value is False:
+            with refused("FAILED_PRECONDITION", "later-tombstone"):
+                topic.get(key)
+        else:
+            equal((pair := topic.get(key)) and pair.value, value, f"the value of {key}")
 
 
 def copied_whole(row, twins):

@@ -48,6 +48,9 @@ class Row:
     CODEC = "none"  # of the running producer
     LEVEL = 0  # the feature level that it needs, if the newest release lacks that
 
+    def __init_subclass__(cls):
+        cls.LOGS[0].is_wide = any(log.partition for log in cls.LOGS)
+
     def __init__(self, stage):
         self.stage, self.logs = stage, copy.deepcopy(self.LOGS)
         self.log, self.group = self.logs[0], f"{self.name}-readers"

@@ -117,6 +117,11 @@ TABLE = {
         "keyed user compressed keyless topic packed compacted large queue timers groups "
         "viewless committed aborted open": record_cells.last_values_found,
     },
+    columns.library_topic: {
+        "default": record_cells.is_no_topic_of_library,
+        "keyed user compressed keyless topic packed compacted large queue timers groups "
+        "viewless committed aborted open": record_cells.appended_and_found,
+    },
     columns.export_and_import: {
         "default keyed user compressed compacted large committed aborted":
             cells.keys_and_records_imported,
