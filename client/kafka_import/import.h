@@ -15,8 +15,9 @@
 #include "replog/records.h"
 #include "server/kafka/patterns/pattern.h"
 
-#define IMPORT_LOG   "kafka:import" /* has the saved state of each topic. Also the session's name */
-#define IMPORT_AGAIN "delete the topic with 'replog topic delete', and import it again"
+#define IMPORT_LOG    TOPICS_IMPORT_SESSION /* has the saved state of each topic */
+#define IMPORT_LAG_MS (INT64_MAX - 1) /* delays the compaction of compact,delete until `finish` */
+#define IMPORT_AGAIN  "delete the topic with 'replog topic delete', and import it again"
 
 /* The saved state of a partition in IMPORT_LOG. */
 struct receipt {

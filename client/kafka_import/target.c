@@ -201,7 +201,7 @@ static const char *inspect_logs(struct import *im, struct import_topic *t) {
         if (!log) continue;
         if (t->stage == STAGE_NEW || log->info.id < t->mark_id)
             return "replog has a topic or a log with this name: delete it, or leave it out with --topics";
-        if (log->topic[TOPIC_POLICY] != wanted.topic[TOPIC_POLICY] ||
+        if (topic_policy_of(log->topic) != wanted.topic[TOPIC_POLICY] ||
             log->info.settings.no_kv != ((wanted.flags & LOG_NO_KV) != 0))
             return "its import began with another cleanup.policy or " TOPIC_VIEW_SETTING
                    ": give the same --config, or " IMPORT_AGAIN;
@@ -245,6 +245,8 @@ static replog_status create_log(struct import *im, struct import_partition *p) {
     struct listed_log log;
     record.change = LOG_CREATE;
     record.retain_ms = record.retain_bytes = 0;
+    if (record.topic[TOPIC_POLICY] == TOPIC_DOES_BOTH)
+        record.topic[TOPIC_MIN_LAG_MS] = IMPORT_LAG_MS + 1;
     record.mark.records = record.topic[TOPIC_START_OFFSET] = p->low;
     record.topic[TOPIC_LAST_PARTITION] = p->index ? (uint64_t)p->index : p->topic->n_partitions - 1;
     if (!record.topic[TOPIC_COMPRESSION]) record.topic_mask &= ~(1u << TOPIC_COMPRESSION);

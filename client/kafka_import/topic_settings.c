@@ -22,7 +22,8 @@ static void take_entry(struct import *im, struct import_topic *t, const rd_kafka
     enum setting i = settings_find(slice_of_text(name));
     struct settings *s = &t->settings;
     replog_error why;
-    if (!value || (!is_own && i >= SETTINGS_OF_LOGS) || is_overridden(im, i)) return;
+    bool is_inherited = i < SETTINGS_OF_LOGS || settings_has(SETTINGS_OF_TIMES, i);
+    if (!value || (!is_own && !is_inherited) || is_overridden(im, i)) return;
     if (settings_edit(s, slice_of_text(name), EDIT_SET, slice_of_text(value), &why)) {
         if (im->explains)
             import_say(im, "differs", t->name, "%s=%s is left out (%s)", name, value, why.text);
@@ -55,6 +56,7 @@ static replog_status take_topic(struct import *im, const rd_kafka_ConfigResource
         (void)error_set(&why, REPLOG_PERMISSION_DENIED,
                         "Kafka's user needs DESCRIBE_CONFIGS and READ for it");
     t->settings = settings_default(n_voters);
+    t->settings.values[SETTING_AFTER_MS] = INT64_MAX; /* for a broker without that setting */
     const rd_kafka_ConfigEntry_t **entries = rd_kafka_ConfigResource_configs(resource, &n);
     for (size_t i = 0; i < n; i++) take_entry(im, t, entries[i]);
     for (size_t i = 0; i < im->overrides.n_edits && !why.status; i++)
@@ -146,12 +148,27 @@ static replog_status find_edits(struct import *im, const struct import_topic *t,
         bool has_text = strcmp(found.texts[i].text, s->texts[i].text) == 0;
         bool has_value = i == SETTING_COMPRESSION ? has_text /* several codecs share a value */
                                                   : found.values[i] == s->values[i];
+        bool is_delay = i == SETTING_MIN_LAG_MS && found.values[i] == IMPORT_LAG_MS;
         if (settings_has(s->own, i) ? !settings_has(own, i) || !has_text
                                     : i < SETTINGS_OF_LOGS && !has_value)
             edits[(*n)++] = (struct kafka_alterable_config){
-                slice_of_text(setting_rows[i].name), EDIT_SET, slice_of_text(s->texts[i].text)};
+                slice_of_text(setting_rows[i].name),
+                is_delay && !settings_has(s->own, i) ? EDIT_RESET : EDIT_SET,
+                slice_of_text(s->texts[i].text)};
     }
     return REPLOG_OK;
+}
+
+/* Gives a topic the limits for times that it has from Kafka's brokers, as its defaults. */
+static replog_status set_limits(struct import *im, const struct import_topic *t) {
+    struct settings s = t->settings;
+    replog_log_info log = {.id = t->partitions->receipt.log_id};
+    uint8_t list[GIVEN_MAX_BYTES];
+    s.changed = SETTINGS_OF_TIMES & ~s.own;
+    s.stores_defaults = true;
+    memcpy(log.name, partition_log(t->partitions).text, sizeof log.name);
+    return client_set_partition(im->k.client, &log, (const uint64_t[TOPIC_SETTINGS]){0},
+                                settings_given(&s, LOG_SET, list), &im->k.err);
 }
 
 /* The retention is set natively, so that a default does not become a setting of the topic. */
@@ -166,13 +183,13 @@ replog_status topic_settings_apply(struct import *im, struct import_topic *t) {
         if (replog_set_log(im->k.client, partition_log(p).text, &record.retain_ms,
                            &record.retain_bytes, 0, NULL, &im->k.err))
             return im->k.err.status;
-    if (find_edits(im, t, edits, &topic.configs.n)) return im->k.err.status;
-    if (topic.configs.n == 0) return REPLOG_OK;
-    if (kafka_call_incremental_alter_configs(
-            &im->k, &(struct kafka_incremental_alter_configs_request){.resources = {&topic, 1}},
-            &(struct kafka_incremental_alter_configs_reply){0}) ||
-        find_edits(im, t, edits, &topic.configs.n))
-        return im->k.err.status;
+    if (set_limits(im, t) || find_edits(im, t, edits, &topic.configs.n)) return im->k.err.status;
+    for (int round = 0; round < 2 && topic.configs.n > 0; round++)
+        if (kafka_call_incremental_alter_configs(
+                &im->k, &(struct kafka_incremental_alter_configs_request){.resources = {&topic, 1}},
+                &(struct kafka_incremental_alter_configs_reply){0}) ||
+            find_edits(im, t, edits, &topic.configs.n))
+            return im->k.err.status;
     if (topic.configs.n == 0) return REPLOG_OK;
     return kafka_call_fail(&im->k, REPLOG_FAILED_PRECONDITION,
                            "it has not kept %s: run 'replog upgrade', and repeat the command",

@@ -3,16 +3,14 @@
 #include "kafka/setting_rows.h"
 
 #define NEVER         "9223372036854775807"
-#define ANY_TIME      "replog accepts records with any time"
-#define FIXED_SIZE    "the limit of a record's value is 1 MiB, or follows max.message.bytes"
 #define NO_OLD_FORMAT "replog serves no client for Kafka before 0.11"
 #define NO_SHARING    "replog has no share groups"
 #define NO_THROTTLE   "replog does not throttle the replication of a topic"
 #define ONLY_CLEAN    "a leader always needs a majority"
 
 _Static_assert(REPLOG_MAX_BATCH_BYTES == 3145728 && TOPIC_USUAL_TOMBSTONE_MS == 86400000 &&
-                   REPLOG_MAX_KEY_BYTES + REPLOG_MAX_VALUE_BYTES + REPLOG_MAX_HEADERS_BYTES ==
-                       1179648,
+                   REPLOG_MAX_KEY_BYTES + REPLOG_MAX_LARGE_VALUE_BYTES + REPLOG_MAX_HEADERS_BYTES ==
+                       10616832,
                "the defaults below");
 
 const struct setting_row setting_rows[SETTINGS] = {
@@ -42,12 +40,12 @@ const struct setting_row setting_rows[SETTINGS] = {
     {"leader.replication.throttled.replicas", NULL, "", AS_LIST, .caveat = NO_THROTTLE},
     {"local.retention.bytes", "log.local.retention.bytes", "-2", AS_LONG, .lowest = -2},
     {"local.retention.ms", "log.local.retention.ms", "-2", AS_LONG, .lowest = -2},
-    {"max.decompressed.message.bytes", "max.decompressed.message.bytes", "1179648", AS_INT,
-     .lowest = 1, .caveat = FIXED_SIZE},
-    {"message.timestamp.after.max.ms", "log.message.timestamp.after.max.ms", NEVER, AS_LONG,
-     .caveat = ANY_TIME},
-    {"message.timestamp.before.max.ms", "log.message.timestamp.before.max.ms", NEVER, AS_LONG,
-     .caveat = ANY_TIME},
+    {"max.decompressed.message.bytes", "max.decompressed.message.bytes", "10616832", AS_INT,
+     .lowest = 1},
+    {"message.timestamp.after.max.ms", "log.message.timestamp.after.max.ms", "3600000",
+     .type = AS_LONG},
+    {"message.timestamp.before.max.ms", "log.message.timestamp.before.max.ms", NEVER,
+     .type = AS_LONG},
     {"min.cleanable.dirty.ratio", "log.cleaner.min.cleanable.ratio", "0.5", .type = AS_DOUBLE},
     {"preallocate", "log.preallocate", "false", .type = AS_BOOLEAN},
     {"remote.copy.lag.bytes", "log.remote.copy.lag.bytes", "-1", AS_LONG, .lowest = -1},
@@ -62,8 +60,9 @@ const struct setting_row setting_rows[SETTINGS] = {
      .caveat = ONLY_CLEAN},
     {"message.downconversion.enable", NULL, "false", AS_BOOLEAN, .caveat = NO_OLD_FORMAT},
     {"message.format.version", NULL, "3.0-IV1", .type = AS_STRING},
-    {"message.timestamp.difference.max.ms", NULL, NEVER, AS_LONG, .caveat = ANY_TIME},
+    {"message.timestamp.difference.max.ms", NULL, NEVER, .type = AS_LONG},
     {TOPIC_VIEW_SETTING, NULL, "true", .type = AS_BOOLEAN},
+    {TOPIC_TXNS_SETTING, NULL, "true", .type = AS_BOOLEAN},
 };
 
 enum quantity_unit setting_unit(enum setting i) {

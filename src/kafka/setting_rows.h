@@ -16,14 +16,25 @@ enum setting {
     SETTING_MIN_LAG_MS,
     SETTING_MAX_LAG_MS,
     SETTING_COMPRESSION,
-    SETTINGS_OF_LOGS, /* each partition stores the settings above; the rest have no effect */
+    SETTINGS_OF_LOGS, /* each partition stores the settings above */
     SETTING_MIN_COPIES = SETTINGS_OF_LOGS,
     SETTING_REMOTE,
     SETTING_RECORD_BYTES = 23,
+    SETTING_AFTER_MS,
+    SETTING_BEFORE_MS,
     SETTINGS_USUAL = 37, /* Kafka 4 lacks the rest, so only a given one is reported */
-    SETTING_VIEW = 40,   /* replog's own. With the policy "compact", it is the opposite of no_kv */
+    SETTING_DIFFERENCE_MS = 39,
+    SETTING_VIEW, /* replog's own. With the policy "compact", it is the opposite of no_kv */
+    SETTING_TXNS, /* replog's own */
     SETTINGS
 };
+/* Sets with the bit 1 << setting. The given list of partition 0 has the value in effect of each
+ * setting in SETTINGS_OF_LISTS. Other settings after SETTINGS_OF_LOGS have no effect. */
+#define SETTINGS_OF_TIMES                                                                          \
+    (UINT64_C(1) << SETTING_AFTER_MS | UINT64_C(1) << SETTING_BEFORE_MS |                          \
+     UINT64_C(1) << SETTING_DIFFERENCE_MS)
+#define SETTINGS_OF_LISTS                                                                          \
+    (SETTINGS_OF_TIMES | UINT64_C(1) << SETTING_RECORD_BYTES | UINT64_C(1) << SETTING_TXNS)
 /* As in DescribeConfigs. */
 enum setting_type { AS_BOOLEAN = 1, AS_STRING, AS_INT, AS_LONG = 5, AS_DOUBLE, AS_LIST };
 enum { TYPE_TOPIC = 2, TYPE_BROKER = 4, TYPE_GROUP = 32 };

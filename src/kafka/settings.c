@@ -11,10 +11,11 @@
 #define BIT(setting) (UINT64_C(1) << (setting))
 #define REFUSE(...)  error_set(err, REPLOG_INVALID_ARGUMENT, __VA_ARGS__)
 
-enum { HISTORY_MS = 3600000, HISTORY_BYTES = 128 << 20 }; /* the uncompacted end of a log */
 enum { DELETES = 1, COMPACTS = 2 }; /* the value of SETTING_POLICY is a set of these */
 /* The replication factor is a given text, but no setting of Kafka. */
 enum { GIVEN_FACTOR = GIVEN_NUMBERS - 1 };
+/* Begins a given text that is the default with which the topic began, and none of its own. */
+enum { DEFAULT_MARK = '=' };
 _Static_assert(+SETTINGS <= +GIVEN_LARGE, "each setting has a number and a bit");
 
 /* ---- Texts. The value of a word is its index. */
@@ -100,9 +101,9 @@ static int64_t majority(const struct settings *s) {
     return s->n_voters / 2 + 1;
 }
 
-/* The default of each setting with words is its first word, except for these two. */
+/* The default of each setting with words is its first word, except for these. */
 static int64_t usual_value(enum setting i) {
-    if (i == SETTING_VIEW) return true;
+    if (i == SETTING_VIEW || i == SETTING_TXNS) return true;
     return i == SETTING_POLICY ? DELETES : strtoll(setting_rows[i].usual, NULL, 10);
 }
 
@@ -137,7 +138,8 @@ static void set(struct settings *s, enum setting i, struct setting_text text, in
 }
 
 struct settings settings_based_on(const struct settings *base, unsigned n_voters) {
-    struct settings s = {.base = base, .changed = BIT(SETTINGS) - 1, .n_voters = n_voters};
+    struct settings s = {
+        .base = base, .changed = BIT(SETTINGS) - 1, .n_voters = n_voters, .stores_defaults = base};
     for (enum setting i = 0; i < SETTINGS; i++) reset(&s, i);
     return s;
 }
@@ -208,6 +210,12 @@ replog_status settings_edit(struct settings *s, struct slice name, enum edit edi
     s->changed |= BIT(i);
     reset(s, i);
     if (edit != EDIT_RESET) set(s, i, t, value);
+    /* A new policy must not let transactions end the conditions and TTLs of a log. */
+    if (i == SETTING_POLICY && (value & COMPACTS) && s->is_plain &&
+        !settings_has(s->own | s->changed, SETTING_TXNS)) {
+        set(s, SETTING_TXNS, format(SETTING_TXNS, false), false);
+        s->changed |= BIT(SETTING_TXNS);
+    }
     return REPLOG_OK;
 }
 
@@ -216,13 +224,11 @@ replog_status settings_check(const struct settings *s, const struct settings *be
     int64_t policy = s->values[SETTING_POLICY], old = (before ? before : s)->values[SETTING_POLICY];
     if (s->values[SETTING_MAX_LAG_MS] < s->values[SETTING_MIN_LAG_MS])
         return REFUSE("max.compaction.lag.ms is below min.compaction.lag.ms");
-    if (before && policy == COMPACTS && old == COMPACTS && settings_has(s->own, SETTING_VIEW) &&
-        s->values[SETTING_VIEW] != before->values[SETTING_VIEW])
+    if (before && policy == COMPACTS && before->has_kept && settings_has(s->own, SETTING_VIEW) &&
+        s->values[SETTING_VIEW] != !before->lacks_view)
         return REFUSE(TOPIC_VIEW_SETTING
                       " cannot change in a compacted topic: create another topic");
-    if (policy == old || policy == COMPACTS || (policy & old & DELETES)) return REPLOG_OK;
-    if (old == COMPACTS)
-        return REFUSE("cleanup.policy cannot change from \"compact\": create another topic");
+    if (policy == old || policy == COMPACTS || (policy && old)) return REPLOG_OK;
     return REFUSE("cleanup.policy cannot change to or from an empty list: %s",
                   old ? "set retention.ms=-1" : "create another topic");
 }
@@ -230,10 +236,8 @@ replog_status settings_check(const struct settings *s, const struct settings *be
 const char *settings_caveat(const struct settings *s, enum setting i) {
     const int64_t *v = s->values;
     if (strcmp(s->texts[i].text, setting_rows[i].usual) == 0) return NULL;
-    if ((i == SETTING_POLICY || i == SETTING_MAX_LAG_MS) &&
-        v[SETTING_POLICY] == (COMPACTS | DELETES))
-        return "a topic with both policies only deletes, and is not compacted";
-    if (i == SETTING_MAX_BYTES && v[i] > REPLOG_MAX_LARGE_BATCH_BYTES)
+    if ((i == SETTING_MAX_BYTES || i == SETTING_RECORD_BYTES) &&
+        v[i] > REPLOG_MAX_LARGE_BATCH_BYTES)
         return "the limit of a record's value is 10 MiB, and that of a batch 12 MiB";
     if (i == SETTING_MIN_COPIES && v[i] > majority(s)) return "a single member keeps one copy";
     return setting_rows[i].caveat;
@@ -262,12 +266,12 @@ static int64_t combine(enum setting i, int64_t earlier, int64_t next) {
 void settings_add_partition(struct settings *s, uint64_t retain_ms, uint64_t retain_bytes,
                             bool no_kv, const uint64_t topic[TOPIC_SETTINGS]) {
     bool deletes = topic[TOPIC_POLICY] != TOPIC_COMPACTS;
-    int64_t v[SETTINGS_OF_LOGS] = {[SETTING_POLICY] =
-                                       (int64_t)min_u64(topic[TOPIC_POLICY], TOPIC_DOES_BOTH) + 1,
-                                   [SETTING_RETAIN_MS] = from_limit(deletes ? retain_ms : 0),
-                                   [SETTING_RETAIN_BYTES] = from_limit(deletes ? retain_bytes : 0),
-                                   [SETTING_TIME_TYPE] = topic[TOPIC_APPEND_TIME] != 0,
-                                   [SETTING_COMPRESSION] = (int64_t)topic[TOPIC_COMPRESSION]};
+    int64_t v[SETTINGS_OF_LOGS] = {
+        [SETTING_POLICY] = (int64_t)min_u64(topic_policy_of(topic), TOPIC_DOES_BOTH) + 1,
+        [SETTING_RETAIN_MS] = from_limit(deletes ? retain_ms : 0),
+        [SETTING_RETAIN_BYTES] = from_limit(deletes ? retain_bytes : 0),
+        [SETTING_TIME_TYPE] = topic[TOPIC_APPEND_TIME] != 0,
+        [SETTING_COMPRESSION] = (int64_t)topic[TOPIC_COMPRESSION]};
     for (enum setting i = 0; i < SETTINGS_OF_LOGS; i++) {
         enum topic_setting stored = setting_rows[i].stored;
         if (stored) v[i] = topic[stored] ? (int64_t)(topic[stored] - 1) : usual_value(i);
@@ -276,6 +280,10 @@ void settings_add_partition(struct settings *s, uint64_t retain_ms, uint64_t ret
         s->values[i] = s->n_partitions ? combine(i, s->values[i], v[i]) : v[i];
     }
     if (!deletes) s->values[SETTING_VIEW] = !no_kv && (!s->n_partitions || s->values[SETTING_VIEW]);
+    if (!s->n_partitions) s->is_plain = !no_kv && !topic_has_kept(topic);
+    s->has_history |= !deletes;
+    s->has_kept |= topic_has_kept(topic);
+    s->lacks_view |= no_kv && topic_has_kept(topic);
     uint64_t kept_ms = retain_ms ? retain_ms : UINT64_MAX;
     s->shortest_ms = s->n_partitions ? min_u64(s->shortest_ms, kept_ms) : kept_ms;
     s->longest_ms = max_u64(s->longest_ms, kept_ms);
@@ -294,7 +302,8 @@ static bool has_effect(const struct settings *s, enum setting i) {
 
 bool settings_have_effect(const struct settings *s, enum setting i) {
     bool tunes_compaction = i >= SETTING_TOMBSTONE_MS && i <= SETTING_MAX_LAG_MS;
-    return tunes_compaction ? s->values[SETTING_POLICY] == COMPACTS : has_effect(s, i);
+    if (i == SETTING_AFTER_MS) return !s->values[SETTING_TIME_TYPE];
+    return tunes_compaction ? s->values[SETTING_POLICY] & COMPACTS : has_effect(s, i);
 }
 
 /* Returns true if the logs do what a value states. An empty policy is stored as no limits. */
@@ -306,11 +315,54 @@ static bool is_true(const struct settings *s, enum setting i, int64_t value) {
     return is_retention(i) ? to_limit(value) == to_limit(v[i]) : value == v[i];
 }
 
+static bool is_default(struct slice text) {
+    return text.size_bytes && text.data[0] == DEFAULT_MARK;
+}
+
+/* Returns the value of a setting in SETTINGS_OF_LISTS that needs no given text. */
+static int64_t loosest_value(enum setting i) {
+    return i == SETTING_AFTER_MS ? INT64_MAX : usual_value(i);
+}
+
+/* Returns the value in effect of such a setting. */
+static int64_t listed_value(const struct given *given, enum setting i) {
+    struct slice text = given->texts[i];
+    int64_t value;
+    if (!text.data) return i == SETTING_TXNS ? true : INT64_MAX;
+    size_t n = is_default(text);
+    struct setting_text t = settings_text((struct slice){text.data + n, text.size_bytes - n});
+    return parse(i, &t, &value) ? value : loosest_value(i);
+}
+
+struct record_limits settings_limits(struct slice list) {
+    struct given given = {0};
+    (void)given_decode(list, &given);
+    uint64_t both_ms = (uint64_t)listed_value(&given, SETTING_DIFFERENCE_MS);
+    return (struct record_limits){
+        min_u64(both_ms, (uint64_t)listed_value(&given, SETTING_BEFORE_MS)),
+        min_u64(both_ms, (uint64_t)listed_value(&given, SETTING_AFTER_MS)),
+        (uint64_t)listed_value(&given, SETTING_RECORD_BYTES)};
+}
+
+bool settings_take_txns(struct slice list, bool no_kv, const uint64_t topic[TOPIC_SETTINGS]) {
+    struct given given = {0};
+    (void)given_decode(list, &given);
+    return given.texts[SETTING_TXNS].data ? listed_value(&given, SETTING_TXNS)
+                                          : no_kv || topic_has_kept(topic);
+}
+
+/* Takes a setting of SETTINGS_OF_LISTS that the topic was not given. A log from before the limit
+ * for later times, or one that was not created as a topic, has the default "never". */
+static void add_listed_default(struct settings *s, const struct given *given, enum setting i) {
+    s->values[i] = given->texts[i].data ? listed_value(given, i) : loosest_value(i);
+    if (s->values[i] != default_value(s, i) && (given->texts[i].data || settings_inherit(s, i)))
+        set(s, i, format(i, s->values[i]), s->values[i]);
+}
+
 void settings_add_given(struct settings *s, struct slice list) {
     struct given given = {0};
     (void)given_decode(list, &given);
     s->changed = 0;
-    s->is_large = given.texts[GIVEN_LARGE].data;
     for (enum setting i = 0; i < SETTINGS; i++) {
         struct setting_text t = settings_text(given.texts[i]);
         int64_t value;
@@ -319,8 +371,12 @@ void settings_add_given(struct settings *s, struct slice list) {
         if (is_given && inherits_codec(s, i) && strcmp(t.text, s->texts[i].text) == 0) continue;
         if (is_given)
             set(s, i, t, value);
+        else if (settings_has(SETTINGS_OF_LISTS, i))
+            add_listed_default(s, &given, i);
         else if (!is_true(s, i, default_value(s, i)) || inherits_codec(s, i))
             set(s, i, format(i, s->values[i]), s->values[i]);
+        else if (!has_effect(s, i))
+            reset(s, i); /* another policy would begin with this value */
     }
 }
 
@@ -346,7 +402,7 @@ struct slice settings_to_copy(struct slice source, struct slice target,
     (void)given_decode(source, &copied);
     (void)given_decode(target, &own);
     for (unsigned number = 0; number < GIVEN_LARGE; number++)
-        if (own.texts[number].data) return (struct slice){0};
+        if (own.texts[number].data && !is_default(own.texts[number])) return (struct slice){0};
     if (own.texts[GIVEN_LARGE].data) copied.texts[GIVEN_LARGE] = (struct slice){0};
     if (own.texts[GIVEN_FACTOR].data) copied.texts[GIVEN_FACTOR] = (struct slice){0};
     return given_encode(&copied, 0, out);
@@ -358,9 +414,10 @@ struct slice settings_to_copy(struct slice source, struct slice target,
  * sets that time only if necessary, and so does not undo a concurrent change of the upper lag. */
 static void put_history(const struct settings *s, struct log_record *record) {
     const int64_t *v = s->values;
-    record->retain_ms = max_u64(min_u64(HISTORY_MS, (uint64_t)v[SETTING_MAX_LAG_MS]),
-                                (uint64_t)v[SETTING_MIN_LAG_MS]);
-    record->retain_bytes = v[SETTING_MIN_LAG_MS] ? 0 : HISTORY_BYTES;
+    record->retain_ms =
+        topic_history_ms((uint64_t)v[SETTING_MIN_LAG_MS], (uint64_t)v[SETTING_MAX_LAG_MS]);
+    record->retain_bytes = v[SETTING_MIN_LAG_MS] ? 0 : TOPIC_HISTORY_BYTES;
+    log_record_set_topic(record, TOPIC_POLICY, TOPIC_COMPACTS); /* another one fails the change */
     record->flags |= LOG_SETS_BYTES;
     if (settings_has(s->changed, SETTING_MAX_LAG_MS) || record->retain_ms != s->longest_ms ||
         (uint64_t)v[SETTING_MIN_LAG_MS] > s->shortest_ms)
@@ -401,9 +458,14 @@ struct log_record settings_change(const struct settings *s, const struct setting
     if (s->values[SETTING_POLICY] == COMPACTS && before->values[SETTING_POLICY] != COMPACTS) {
         put_history(s, &record);
         record.flags |= LOG_SETS_MS | LOG_BEGINS_COMPACTION;
-    } else {
-        record.flags &= ~(unsigned)LOG_NO_KV;
+        /* A view cannot be built from kept records. */
+        if (before->lacks_view) record.flags |= LOG_NO_KV;
+        return record;
     }
+    record.flags &= ~(unsigned)LOG_NO_KV;
+    if (before->has_history && settings_has(s->changed, SETTING_POLICY) &&
+        (s->values[SETTING_POLICY] & DELETES))
+        record.flags |= LOG_SETS_MS | LOG_SETS_BYTES;
     return record;
 }
 
@@ -423,9 +485,18 @@ struct slice settings_given(const struct settings *s, enum log_change change,
         large_put(&given, settings_large_bytes(s), &room);
         changed |= BIT(GIVEN_LARGE);
     }
-    for (enum setting i = 0; i < SETTINGS; i++)
-        if (settings_has(s->changed, i) && (settings_has(s->own, i) || inherits_codec(s, i)))
+    struct setting_text defaults[SETTINGS];
+    for (enum setting i = 0; i < SETTINGS; i++) {
+        if (!settings_has(s->changed, i)) continue;
+        if (settings_has(s->own, i) || inherits_codec(s, i)) {
             given.texts[i] = slice_of_text(s->texts[i].text);
+        } else if (s->stores_defaults && settings_has(SETTINGS_OF_LISTS, i) &&
+                   s->values[i] != loosest_value(i)) {
+            (void)snprintf(defaults[i].text, sizeof defaults[i].text, "%c%.30s", DEFAULT_MARK,
+                           s->texts[i].text);
+            given.texts[i] = slice_of_text(defaults[i].text);
+        }
+    }
     char factor[24];
     (void)snprintf(factor, sizeof factor, "%zu", s->factor);
     if (s->factor) given.texts[GIVEN_FACTOR] = slice_of_text(factor);

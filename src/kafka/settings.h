@@ -4,6 +4,7 @@
 #ifndef KAFKA_SETTINGS_H
 #define KAFKA_SETTINGS_H
 
+#include "kafka/record_limits.h"
 #include "kafka/setting_rows.h"
 #include "record/given.h"
 
@@ -20,7 +21,10 @@ struct settings {
     uint64_t own;                /* the settings that are given, or differ from their default */
     uint64_t changed;            /* the settings that the next LOG record sets */
     unsigned n_voters, n_partitions;
-    bool is_large; /* partition 0 takes large values */
+    bool stores_defaults; /* settings_given also lists the defaults of SETTINGS_OF_LISTS */
+    bool is_plain;        /* partition 0 has a view that no compaction has given it */
+    /* Some partition: has TOPIC_COMPACTS; may have kept records; may have those, but no view. */
+    bool has_history, has_kept, lacks_view;
     size_t factor; /* the replication factor that the next LOG record sets; 0: none */
     uint64_t shortest_ms, longest_ms; /* of the retain_ms of the partitions; UINT64_MAX: no limit */
     int64_t values[SETTINGS];
@@ -45,6 +49,11 @@ void settings_add_partition(struct settings *s, uint64_t retain_ms, uint64_t ret
 void settings_add_given(struct settings *s, struct slice list);
 /* Returns the compression of a log with TOPIC_AS_SENT, from that list of its topic. */
 enum topic_compression settings_given_codec(struct slice list);
+
+/* Return the rules in the given list of partition 0. A transaction ends the conditions on keys and
+ * the TTLs of a log. So a log with a view takes one only if it is compacted, or asks. */
+struct record_limits settings_limits(struct slice list);
+bool settings_take_txns(struct slice list, bool no_kv, const uint64_t topic[TOPIC_SETTINGS]);
 
 /* Returns the replication factor in the given list of partition 0; 0: it has none. */
 size_t settings_find_factor(struct slice list);

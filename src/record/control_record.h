@@ -121,8 +121,8 @@ replog_status consumer_record_decode(struct slice value, struct consumer_record 
 /* Other reasons for a REJECTED record. They take the place of a condition. */
 enum {
     REJECTED_NO_LOG = 1000, /* the log of the append does not exist */
-    /* A condition or a TTL in a log with no_kv, or with transactions. With an actual_seq, which is
-     * the log's limit for a value: the append is too large. */
+    /* A condition on a key or a TTL in a log with no_kv, or with transactions. With an
+     * actual_seq, which is the log's limit for a value: the append is too large. */
     REJECTED_NO_KV = 1001,
     REJECTED_NO_LEASE = 1002 /* the lease of its job has ended */
 };

@@ -1,6 +1,5 @@
 /* given.h: the settings of a topic as its administrator gave them, from LEVEL_EPOCHS on. Partition
- * 0 has their list. Except for GIVEN_LARGE, they only serve for descriptions: kafka/settings.h has
- * their meaning.
+ * 0 has their list. Except for GIVEN_LARGE, kafka/settings.h has their meaning.
  *
  * An item is the number of a setting (1), the size of its text (1), and that text in printable
  * ASCII. The numbers ascend. The list of a LOG record has only the changed settings, and the size

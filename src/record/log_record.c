@@ -7,7 +7,7 @@
 enum { SLAB_HEAD_BYTES = 29 };
 enum {
     ALL_FLAGS = LOG_NO_KV | LOG_SETS_MS | LOG_SETS_BYTES | LOG_OF_TOPIC | LOG_BEGINS_COMPACTION |
-                LOG_ANONYMOUS
+                LOG_ANONYMOUS | LOG_POLICY_RULES
 };
 
 size_t log_record_encode(const struct log_record *r, uint8_t out[LOG_RECORD_MAX_BYTES]) {
@@ -57,6 +57,12 @@ void kept_record_encode(const struct kept_record *r, struct buffer *out) {
     buffer_u64(out, r->seq);
     buffer_u64(out, r->time_us);
     buffer_append(out, r->bytes.data, r->bytes.size_bytes);
+}
+
+void expired_key_encode(uint64_t offset, struct slice key, struct buffer *out) {
+    buffer_u64(out, offset);
+    buffer_u32(out, (uint32_t)key.size_bytes);
+    buffer_append(out, key.data, key.size_bytes);
 }
 
 bool kept_record_next(struct slice *kept, uint64_t *offset, struct slice *stored) {
@@ -151,7 +157,10 @@ static bool take_kept(const struct cursor *c, struct log_record *r) {
     struct slice stored;
     struct kept_entry entry;
     for (uint64_t offset; kept_record_next(&rest, &offset, &stored);)
-        if (stored.size_bytes && !kept_entry_decode(offset, stored, &entry)) return false;
+        if (r->change == LOG_EXPIRE
+                ? !stored.size_bytes || stored.size_bytes > REPLOG_MAX_KEY_BYTES
+                : stored.size_bytes && !kept_entry_decode(offset, stored, &entry))
+            return false;
     return rest.size_bytes == 0 && r->flags == 0;
 }
 
@@ -197,7 +206,7 @@ static bool take_access(const struct cursor *c, struct log_record *r) {
 static bool take_rest(struct cursor *c, struct log_record *r) {
     if (r->change == LOG_ACCESS) return take_access(c, r);
     if (r->flags & LOG_ANONYMOUS) return false;
-    if (r->change == LOG_KEEP) return take_kept(c, r);
+    if (r->change == LOG_KEEP || r->change == LOG_EXPIRE) return take_kept(c, r);
     if (r->change == LOG_IMPORT) return take_import(c, r);
     if (r->change == LOG_SETTLE) return take_settled(c, r);
     if (r->change == LOG_TRIM && c->offset < c->size_bytes) return take_forgotten(c, r);
@@ -208,7 +217,7 @@ static bool take_rest(struct cursor *c, struct log_record *r) {
         if (r->topic_mask & 1u << i) r->topic[i] = cursor_u64(c);
     r->given = (struct slice){c->data + c->offset, c->size_bytes - c->offset};
     return !c->failed && given_is_valid(r->given) && r->topic_mask >> TOPIC_SETTINGS == 0 &&
-           r->change <= LOG_SET && r->topic[TOPIC_POLICY] <= TOPIC_HAS_GROUPS &&
+           r->change <= LOG_SET && r->topic[TOPIC_POLICY] <= TOPIC_HAS_COMPACTED &&
            r->topic[TOPIC_COMPRESSION] <= TOPIC_ZSTD &&
            r->topic[TOPIC_LAST_PARTITION] < REPLOG_MAX_LOGS;
 }
@@ -217,18 +226,22 @@ static replog_status malformed_change(struct slice value, replog_error *err) {
     return error_set(err, REPLOG_DATA_LOSS, "LOG is malformed: it has %zu bytes", value.size_bytes);
 }
 
+struct log_record log_record_peek(const uint8_t *at) {
+    return (struct log_record){.change = (enum log_change)at[0],
+                               .flags = at[1],
+                               .id = get_u64(at + 2),
+                               .retain_ms = get_u64(at + 10),
+                               .retain_bytes = get_u64(at + 18),
+                               .seq = get_u64(at + 26),
+                               .mark = {get_u64(at + 34), get_u64(at + 42), get_u64(at + 50)}};
+}
+
 replog_status log_record_decode(struct slice value, struct log_record *r, replog_error *err) {
     const uint8_t *at = value.data;
-    if (value.size_bytes < LOG_RECORD_BYTES || at[0] < LOG_CREATE || at[0] > LOG_ACCESS ||
+    if (value.size_bytes < LOG_RECORD_BYTES || at[0] < LOG_CREATE || at[0] > LOG_EXPIRE ||
         (at[1] & ~ALL_FLAGS))
         return malformed_change(value, err);
-    *r = (struct log_record){.change = (enum log_change)at[0],
-                             .flags = at[1],
-                             .id = get_u64(at + 2),
-                             .retain_ms = get_u64(at + 10),
-                             .retain_bytes = get_u64(at + 18),
-                             .seq = get_u64(at + 26),
-                             .mark = {get_u64(at + 34), get_u64(at + 42), get_u64(at + 50)}};
+    *r = log_record_peek(at);
     struct cursor rest = {.data = at, .size_bytes = value.size_bytes, .offset = LOG_RECORD_BYTES};
     return take_rest(&rest, r) ? REPLOG_OK : malformed_change(value, err);
 }

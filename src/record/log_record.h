@@ -13,6 +13,7 @@
  *          with LOG_TRIM, optionally: from_offset (8), and the aborted transactions (8 each) that
  *          lose their last blocks if the log begins at that offset before the TRIM
  *          with LOG_SETTLE: blocks, as in the store
+ *          with LOG_EXPIRE, for each key: the offset of its record (8), its size (4), the key
  *          with LOG_ACCESS, for each change: size of the key (4), key, size of the value (4), value
  *   CARRY  after_seq (8), upto_seq (8), data_seq (8), then unchanged blocks
  *
@@ -53,11 +54,15 @@ enum log_change {
      * had compacted them already. `kept` has their records, whose seqs are not used. */
     LOG_IMPORT = 7,
     /* By the leader: the view of the log with `id` moves from mark.data_seq to `seq`. `kept` has
-     * the blocks in between, without the aborted ones. */
+     * the blocks in between, without the aborted ones. From LEVEL_POLICIES on, a record below the
+     * seq mark.records deletes its key, and mark.bytes is 1 while the view is being built. */
     LOG_SETTLE = 8,
     /* Changes users and ACLs (state/tables/rights.h), and concerns no log. `kept` has the changes
      * in the order of their keys. It also confirms the anonymous changes up to `seq`. */
-    LOG_ACCESS = 9
+    LOG_ACCESS = 9,
+    /* By the leader: raises the start offset of the log with `id` to mark.records, and deletes the
+     * keys in `kept` from its view (state/compaction/kept_expiry.h). */
+    LOG_EXPIRE = 10
 };
 enum log_flag {
     LOG_NO_KV = 1,      /* CREATE: keyed records stay out of the key-value view */
@@ -69,7 +74,10 @@ enum log_flag {
     /* Such a SET gives an existing log TOPIC_COMPACTS. Without LOG_NO_KV,
      * a log without a view gets one, which SETTLE records fill. */
     LOG_BEGINS_COMPACTION = 16,
-    LOG_ANONYMOUS = 32 /* ACCESS: it has passed a member without TLS, and confirms nothing */
+    LOG_ANONYMOUS = 32, /* ACCESS: it has passed a member without TLS, and confirms nothing */
+    /* A SET from LEVEL_POLICIES on: kept records outlast the new policy, and a new view lags only
+     * until it is built. */
+    LOG_POLICY_RULES = 64
 };
 
 /* The settings of a log as a partition of a topic (server/kafka). 0 is the default of each. */
@@ -88,7 +96,8 @@ enum topic_setting {
     TOPIC_SETTINGS
 };
 enum { TOPIC_USUAL_TOMBSTONE_MS = 86400000 };
-#define TOPIC_VIEW_SETTING "replog.kv.view" /* false gives a compacted topic LOG_NO_KV */
+#define TOPIC_VIEW_SETTING "replog.kv.view"      /* false gives a compacted topic LOG_NO_KV */
+#define TOPIC_TXNS_SETTING "replog.transactions" /* see settings_take_txns */
 /* How the leader stores the batches of a log, also of one that is no partition. The last two are
  * stored as TOPIC_AS_SENT, and follow from the given settings (kafka/settings.h). */
 enum topic_compression {
@@ -102,9 +111,30 @@ enum topic_compression {
 enum topic_policy {
     TOPIC_DELETES,
     TOPIC_COMPACTS, /* see state/compaction/compaction.h */
+    /* As requested. It only deletes, and from LEVEL_POLICIES on becomes TOPIC_EXPIRES. */
     TOPIC_DOES_BOTH,
-    TOPIC_HAS_GROUPS /* it is no partition, but has Kafka's groups (kafka/groups/group_record.h) */
+    TOPIC_HAS_GROUPS, /* it is no partition, but has Kafka's groups (kafka/groups/group_record.h) */
+    TOPIC_EXPIRES,    /* it compacts, and its retention also drops kept records */
+    TOPIC_HAS_COMPACTED /* it only deletes, but may have kept records from an earlier policy */
 };
+static inline bool topic_compacts(const uint64_t topic[TOPIC_SETTINGS]) {
+    return topic[TOPIC_POLICY] == TOPIC_COMPACTS || topic[TOPIC_POLICY] == TOPIC_EXPIRES;
+}
+/* Returns true if kept records may precede the first block. */
+static inline bool topic_has_kept(const uint64_t topic[TOPIC_SETTINGS]) {
+    return topic_compacts(topic) || topic[TOPIC_POLICY] == TOPIC_HAS_COMPACTED;
+}
+/* Returns the policy that a request would name for such a log. */
+static inline enum topic_policy topic_policy_of(const uint64_t topic[TOPIC_SETTINGS]) {
+    if (topic[TOPIC_POLICY] == TOPIC_HAS_COMPACTED) return TOPIC_DELETES;
+    return topic[TOPIC_POLICY] == TOPIC_EXPIRES ? TOPIC_DOES_BOTH
+                                                : (enum topic_policy)topic[TOPIC_POLICY];
+}
+/* The *history* of a compacted log is its uncompacted end. With a minimum lag, its size is free. */
+enum { TOPIC_HISTORY_MS = 3600000, TOPIC_HISTORY_BYTES = 128 << 20 };
+static inline uint64_t topic_history_ms(uint64_t min_lag_ms, uint64_t max_lag_ms) {
+    return max_u64(min_u64(TOPIC_HISTORY_MS, max_lag_ms), min_lag_ms);
+}
 
 /* Returns true for the settings of a log that only the server writes. */
 static inline bool log_is_internal(const uint64_t topic[TOPIC_SETTINGS]) {
@@ -136,6 +166,8 @@ static inline void log_record_set_topic(struct log_record *record, enum topic_se
 }
 /* Returns the size of the value. */
 size_t log_record_encode(const struct log_record *record, uint8_t out[LOG_RECORD_MAX_BYTES]);
+/* Decodes the first LOG_RECORD_BYTES of a value, without checks. */
+struct log_record log_record_peek(const uint8_t *value);
 /* Returns DATA_LOSS if the value is malformed. */
 replog_status log_record_decode(struct slice value, struct log_record *record, replog_error *err);
 
@@ -152,8 +184,10 @@ struct kept_record {
 };
 enum { KEPT_HEAD_BYTES = 12 };
 void kept_record_encode(const struct kept_record *record, struct buffer *out);
-/* Takes the next entry from the `kept` of a valid KEEP, and sets *stored to its bytes after the
- * size. Returns false at the end. */
+/* Appends a key to the `kept` of an EXPIRE. */
+void expired_key_encode(uint64_t offset, struct slice key, struct buffer *out);
+/* Takes the next entry from the `kept` of a valid KEEP or EXPIRE, and sets *stored to its bytes
+ * after the size. Returns false at the end. */
 bool kept_record_next(struct slice *kept, uint64_t *offset, struct slice *stored);
 /* Decodes a single record from these bytes, except for its offset. Returns false otherwise. */
 bool kept_record_decode(struct slice stored, struct kept_record *record);

@@ -28,4 +28,9 @@ bool topics_split_name(const char *log, struct slice *topic, uint64_t *index);
 /* Returns true for the name of a TOPICS_COPY_MARK, and points *topic into it. */
 bool topics_split_mark(struct slice log, struct slice *topic);
 
+/* The prefix of the sessions of copies, and the session of replog-import. Their appends pass the
+ * limits of a topic. */
+#define TOPICS_COPY_SESSION   "log-copy/"
+#define TOPICS_IMPORT_SESSION "kafka:import"
+
 #endif

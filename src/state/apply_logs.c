@@ -70,10 +70,19 @@ static void put_block(struct log_applier *a, uint64_t id, struct log_mark before
     if (bytes) store_batch_end_with(b, (struct slice){bytes, h->length}, a->memory);
 }
 
-static void put_keys(struct store_batch *b, uint64_t id, const struct block_header *h,
+static void delete_key(struct store_batch *b, uint64_t id, uint64_t seq, struct slice key) {
+    const replog_record r = {
+        .seq = seq, .op = REPLOG_OP_DELETE, .key = key.data, .key_bytes = key.size_bytes};
+    history_put_key(b, id, &r);
+}
+
+static void put_keys(struct log_applier *a, uint64_t id, const struct block_header *h,
                      const uint8_t *bytes) {
     replog_record r;
-    for (struct block_walk walk = {0}; block_next(bytes, h, &walk, &r);)
+    struct block_walk walk = {0};
+    while (h->first_seq + walk.index < a->start_seq && block_next(bytes, h, &walk, &r))
+        if (r.key_bytes) delete_key(a->batch, id, r.seq, (struct slice){r.key, r.key_bytes});
+    for (struct store_batch *b = a->batch; block_next(bytes, h, &walk, &r);)
         if (r.key_bytes) history_put_key(b, id, &r);
 }
 
@@ -83,8 +92,8 @@ static void add_keys(struct log_applier *a, const struct log_state *s, const str
     if ((h->flags & BLOCK_TTL) && a->has_expiries)
         keys_put_expiring(a->batch, s->id, h, bytes);
     else if (h->flags & BLOCK_KEYED)
-        put_keys(a->batch, s->id, h, bytes);
-    if ((h->flags & BLOCK_EXTRAS) && log_state_compacts(s))
+        put_keys(a, s->id, h, bytes);
+    if ((h->flags & BLOCK_EXTRAS) && topic_has_kept(s->topic))
         compaction_note(a->batch, s->id, h, bytes);
 }
 
@@ -108,12 +117,20 @@ static inline void update_view(struct log_applier *a, const struct log_state *s,
         add_keys(a, s, h, bytes);
 }
 
-static void settle(struct log_applier *a, const struct log_state *s, struct slice blocks) {
+static void settle(struct log_applier *a, const struct log_state *s, const struct log_record *r) {
+    const struct slice blocks = r->kept;
     struct block_header h;
+    a->start_seq = r->mark.records;
     for (size_t at = 0; at < blocks.size_bytes; at += h.length) {
         CHECK(block_peek(blocks.data + at, blocks.size_bytes - at, &h, NULL) == REPLOG_OK);
         update_view(a, s, &h, blocks.data + at);
     }
+    a->start_seq = 0;
+}
+
+static void expire(struct store_batch *b, uint64_t seq, const struct log_record *r) {
+    struct slice keys = r->kept, key;
+    while (kept_record_next(&keys, &(uint64_t){0}, &key)) delete_key(b, r->id, seq, key);
 }
 
 /* Moves the end of the log past a block with that latest time. */
@@ -246,8 +263,11 @@ static void put_epochs(struct store_batch *b, const struct named_log *log) {
 }
 
 void apply_logs_configure(struct log_applier *a, struct epoch_config config) {
+    struct named_log *log;
+    for (size_t i = 0; (log = log_table_at(a->table, i)); i++)
+        if (log_state_is_upgraded(&log->state, config)) touch(a, log);
     if (!log_table_configure(a->table, config)) return;
-    const struct named_log *log = log_table_default(a->table);
+    log = log_table_default(a->table);
     for (size_t i = 0; log; log = log_table_at(a->table, i++)) put_epochs(a->batch, log);
 }
 
@@ -274,7 +294,7 @@ static void delete_log(struct log_applier *a, struct named_log *log, struct slic
     if (log->given) put_given(a->batch, s->id, NULL);
     if (log->epochs.base)
         history_put_prefix(store_batch_key(a->batch, STORE_LOG_DELETE, 0), HISTORY_EPOCHS, s->id);
-    if (log_state_compacts(s) && s->end.records > 0) compaction_forget(a->batch, s->id);
+    if (topic_has_kept(s->topic) && s->end.records > 0) compaction_forget(a->batch, s->id);
     if (!s->no_kv && s->end.records > 0) {
         history_put_prefix(store_batch_key(a->batch, STORE_LOG_DELETE_RANGE, 0), HISTORY_KEYS,
                            s->id);
@@ -308,7 +328,10 @@ replog_status apply_logs_change(struct log_applier *a, struct slice name, uint64
     if (r->change == LOG_TRIM) delete_blocks(a->batch, &before, r->seq, r->mark.bytes);
     if (r->change == LOG_TRIM) time_index_trim(a->batch, &before, r->mark.bytes);
     if (r->change == LOG_TRIM && log_state_forgets(&before, r)) txn_store_trim(a->batch, r);
-    if (r->change == LOG_SETTLE) settle(a, &log->state, r->kept);
+    if (r->change == LOG_SETTLE) settle(a, &log->state, r);
+    if (r->change == LOG_EXPIRE) expire(a->batch, seq, r);
+    if (r->change == LOG_TRIM && topic_has_kept(before.topic) && !topic_has_kept(log->state.topic))
+        compaction_forget(a->batch, before.id);
     touch(a, log);
     return REPLOG_OK;
 }

@@ -13,6 +13,7 @@ struct log_applier {
     struct blob *unpacked; /* the records of the last packed block with keys */
     size_t unpacked_bytes; /* of all such blocks in the batch */
     bool has_expiries;     /* LEVEL_EXPIRIES is in force */
+    uint64_t start_seq;    /* while a SETTLE is applied: the records before it delete their keys */
     bool indexes_times;    /* LEVEL_PACKS is in force */
     void (*on_invalid)(void *user, uint64_t log_id, uint64_t seq); /* see apply_on_invalid */
     void *user;

@@ -90,7 +90,8 @@ def test_topic_set_reports_what_a_retention_drops(t):
     text = t.run(t.replog, "-e", c.endpoints, *f"topic set a {shorter} --dry-run".split()).ok().out
     check(b"would change" in text and b"would drop %d of 90 " % total["records"] in text, text)
     run(c, "topic set a --partitions 2 --dry-run").fails("can only rise")
-    run(c, "topic set b --config cleanup.policy=delete --dry-run").fails("cannot change")
+    text = run(c, "topic set b --config cleanup.policy=delete --dry-run").ok().text
+    check("unknown what this drops" in text, text)
     run(c, "topic set a --config cleanup.policy=compact --dry-run").ok()
     kept = ("policy", "partition_count", "records", "retention_ms", "retention_bytes")
     equal([[x[f] for f in kept] for x in run(c, "topic list").ok().json],

@@ -12,7 +12,8 @@ from kafka_wire import numbered
 
 OF_LOGS = ("cleanup.policy retention.ms retention.bytes message.timestamp.type max.message.bytes "
            "delete.retention.ms min.compaction.lag.ms max.compaction.lag.ms "
-           "compression.type").split()
+           "compression.type message.timestamp.after.max.ms "
+           "message.timestamp.before.max.ms").split()
 DEFAULTS = ("retention.ms=1s, retention.bytes=1M, cleanup.policy=compact, compression.type=zstd, "
             "max.message.bytes=5000, message.timestamp.type=LogAppendTime, num.partitions=4")
 
@@ -37,13 +38,15 @@ def check_settings(imp, topics, **replaced):
 
 
 def test_the_defaults_of_the_source_count_and_not_those_of_the_target(t):
-    defaults = ["--topic-defaults", "retention.ms=-1, delete.retention.ms=5s"]
-    old = Confluent(kafka_cluster(t, 1, defaults, name="source"))
+    defaults = ["--topic-defaults", "retention.ms=-1, delete.retention.ms=5s, "
+                "message.timestamp.after.max.ms=5s"]
+    old = Confluent(source := kafka_cluster(t, 1, defaults, name="source"))
     topics = fill(old, plain={}, keys={"cleanup_policy": "compact", "min_compaction_lag_ms": 9000},
                   both={"cleanup_policy": "compact,delete", "retention_ms": 10**12},
                   packed={"compression_type": "lz4", "retention_bytes": 1 << 30})
+    equal(connect(source).set("packed", message_timestamp_before_max_ms=1), 0, "a later limit")
     imp = Import(t, old, kafka_cluster(t, 1, ["--topic-defaults", DEFAULTS]))
-    check("only deletes" in findings(imp.call("finish").ok(), "differs")["both"], "both policies")
+    imp.call("finish").ok()
     check_settings(imp, topics)
 
 

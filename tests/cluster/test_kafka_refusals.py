@@ -59,7 +59,7 @@ def test_invalid_batches_and_those_beyond_the_limits(t):
     good, body = batch(numbered(2)), wire.encoded(numbered(2))
     check_refused(k, "a", {
         "a large key": (wire.TOO_LARGE, zipped(Record(bytes(64 * KIB + 1), b""))),
-        "a large value": (wire.TOO_LARGE, zipped(Record(None, bytes(MIB + 1)))),
+        "a large value": (wire.TOO_LARGE, zipped(Record(None, bytes(10 * MIB + 1)))),
         "a large batch": (wire.TOO_LARGE, zipped(Record(None, bytes(MIB)), 12)),
         "many records": (wire.TOO_LARGE, zipped(Record(), 262144)),
         "a wrong CRC": (wire.CORRUPT, good[:-2] + b"?\0"),

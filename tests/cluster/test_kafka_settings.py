@@ -129,8 +129,7 @@ def test_a_change_is_made_as_a_whole_or_refused(t):
 def test_a_promise_that_is_not_kept_is_logged(t):
     c = kafka_cluster(t)
     promises = {"max.message.bytes": "104857600",
-                "message.timestamp.before.max.ms": "1", "min.insync.replicas": "2",
-                "cleanup.policy": "compact,delete", "max.compaction.lag.ms": "1"}
+                "unclean.leader.election.enable": "true", "min.insync.replicas": "2"}
     invalid = {"segment.ms": "so\non", "compression.type": "zsdt"}
     k = connect(c).create("bold", **promises).create("modest")
     for setting in invalid.items():

@@ -90,6 +90,7 @@ def test_refusals_name_their_reasons(t):
     c = kafka_cluster(t)
     k = connect(c).create("a", 250)
     c.cli("log", "create", "plain").ok()
+    equal(k.set("plain", replog_transactions="true"), 0, "permitting transactions")
     c.cli("--log", "plain", "append", "k", "v", "--ttl", "1h").ok()
     p, member = Producer(k).init(), Group(k, "g").enter()
     large = p.call("TxnOffsetCommit", 5, group_id="large", topics=[{"name": "a", "partitions": [

@@ -55,20 +55,21 @@ def limits(c, topic):
     return [x["bytes"] for x in rows if x["name"] in ("batch", "value")]
 
 
-def test_only_a_topic_that_asks_takes_large_values(t):
+def test_only_a_topic_that_asks_takes_large_values_that_are_not_compressed(t):
     c = kafka_cluster(t)
     k = connect(c).create("usual").create("a", **LARGE).create("b", max_message_bytes=3 * MIB)
-    equal([produce(k, "usual", MIB), produce(k, "usual", MIB + 1), produce(k, "a", 10 * MIB),
+    plain = wire.batch([Record(b"k", bytes(MIB + 1))])
+    equal([produce(k, "usual", MIB + 1), k.produce("usual", plain)[0], produce(k, "a", 10 * MIB),
            produce(k, "a", 10 * MIB + 1), produce(k, "a", 7 * MIB, 7 * MIB),
-           produce(k, "b", 3 * MIB), produce(k, "b", 3 * MIB + 1)],
-          [0, TOO_LARGE, 0, TOO_LARGE, TOO_LARGE, 0, TOO_LARGE], "the errors")
+           k.produce("b", plain)[0], produce(k, "b", 3 * MIB + 1)],
+          [0, TOO_LARGE, 0, TOO_LARGE, TOO_LARGE, 0, 0], "the errors")
     equal([limits(c, topic) for topic in ("usual", "a", "b")],
           [[3 * MIB, MIB], [12 * MIB, 10 * MIB], [3 * MIB, 3 * MIB]], "the limits")
     equal(k.grow("a", 2), 0, "a further partition")
     put(c, "a#1", "k", text(2 * MIB)).ok()
     equal(k.set("a", max_message_bytes=MIB), 0, "the way back")
     put(c, "a#1", "k", text(2 * MIB)).fails("INVALID_ARGUMENT", "--max-message-bytes")
-    equal((produce(k, "a", MIB + 1), len(k.read("a")[0].value)), (TOO_LARGE, 10 * MIB), "later")
+    equal((k.produce("a", plain)[0], len(k.read("a")[0].value)), (TOO_LARGE, 10 * MIB), "later")
 
 
 def test_new_topics_take_the_limit_of_the_defaults(t):

@@ -1,11 +1,14 @@
-"""Tests the change of a topic's policy from delete to compact."""
+"""Tests the policy compact,delete, and the changes between the policies of a topic."""
 
 import concurrent.futures
+import itertools
 import os
+
+import pytest
 
 import archives
 import kafka_wire as wire
-from harness import becomes, equal, wait
+from harness import becomes, check, equal, wait
 from kafka_clusters import add_port, connect, consumed, kafka_cluster, kcat
 from kafka_transactions import Producer, read_isolated
 from kafka_wire import EARLIEST, INVALID_CONFIG, Record
@@ -13,6 +16,8 @@ from small_disks import MIB, SMALL, free_mib, small_disk
 from test_kafka_no_view import copy, offsets, trim, write
 
 COMPACT = ("--config", "cleanup.policy=compact")
+WEEK_MS = 604_800_000
+POLICIES = ("delete", "compact", "compact,delete")
 
 
 def pairs(c, log):
@@ -40,7 +45,6 @@ def last_values_stay(t, view):
         c.cli("--log", "a", "scan").fails("FAILED_PRECONDITION", "replog.kv.view=false")
     becomes(lambda: sorted(consumed(c, "a", "-f", "%k:%s ").split()),
             sorted(f"{key}:{value}" for key, value in wanted.items()), 60, "the records")
-    equal(connect(c).set("a", cleanup_policy="delete"), INVALID_CONFIG, "the way back")
     equal(connect(c).set("a", delete_retention_ms=5), 0, "a later change")
     equal(c.cli("log", "list", "a").ok().json[0]["no_kv"], view == "false", "no_kv")
     c.cli("verify").ok()
@@ -112,16 +116,21 @@ def test_a_repetition_completes_an_interrupted_change(t):
           {(3_600_000, False)}, "the partitions")
 
 
-def test_no_concurrent_change_undoes_it(t):
+@pytest.mark.long
+def test_no_concurrent_change_makes_the_history_a_retention(t):
+    """The retention of a log with the policy compact only decides when its compaction begins."""
     c = kafka_cluster(t)
+    races = (("delete", {"cleanup_policy": "compact"}),
+             ("compact", {"max_compaction_lag_ms": 9000}))
     with concurrent.futures.ThreadPoolExecutor(2) as pool:
-        for topic in map(str, range(30)):
-            ks = connect(c).create(topic, 4), connect(c)
-            errors = [pool.submit(k.set, topic, cleanup_policy=policy)
-                      for k, policy in zip(ks, ("compact", "delete"))]
-            equal(errors[0].result(), 0, "the change")
-            errors[1].result()
-    equal({x["compacted"] for x in c.cli("log", "list").ok().json}, {True}, "the partitions")
+        for i in range(30):
+            policy, change = races[i % 2]
+            ks = connect(c).create(str(i), 4, cleanup_policy=policy), connect(c)
+            errors = [pool.submit(k.set, str(i), **edit)
+                      for k, edit in zip(ks, (change, {"cleanup_policy": "delete"}))]
+            check(0 in [error.result() for error in errors], "both changes have failed")
+    equal({x["retain_ms"] for x in c.cli("log", "list").ok().json if not x["compacted"]}
+          | {WEEK_MS}, {WEEK_MS}, "the retention of the partitions that delete")
 
 
 def test_one_archived_partition_keeps_the_whole_topic_unchanged(t):
@@ -151,3 +160,90 @@ def test_a_view_needs_room(t):
     c.start().ready()
     c.cli("topic", "set", "a", *COMPACT).fails("may need", "replog.kv.view=false")
     c.cli("topic", "set", "a", *COMPACT, "--config", "replog.kv.view=false").ok()
+
+
+def kept(c, log):
+    return [r["offset"] for r in c.cli("--log", log, "read", "--kept").ok().json if "offset" in r]
+
+
+def test_both_policies_compact_and_drop_kept_records_by_age(t):
+    c = kafka_cluster(t)
+    k = connect(c).create("a", cleanup_policy="compact,delete", max_compaction_lag_ms=1)
+    write(k, "a", "ann=4111 bob=1 ann= cy=1")
+    becomes(lambda: offsets(k, "a"), [1, 2, 3], 20, "the records after the compaction")
+    equal(k.set("a", retention_ms=1), 0, "the change")
+    becomes(lambda: k.offset("a", EARLIEST), (0, 4), 20, "the start")
+    equal((k.fetch("a", 3).error, kept(c, "a")), (wire.OUT_OF_RANGE, []), "the expired records")
+
+
+@pytest.mark.long
+def test_both_policies_drop_kept_records_by_size(t):
+    c = kafka_cluster(t)
+    k = connect(c).create("a", cleanup_policy="compact,delete", max_compaction_lag_ms=1)
+    for i in range(20):
+        k.write("a", [Record(b"%d" % i, os.urandom(100_000), offset=i)])
+    trim(c, "a")
+    equal(k.set("a", retention_bytes=MIB), 0, "the limit")
+    becomes(lambda: k.offset("a", EARLIEST), (0, 9), 20, "the start")
+    for i in range(20, 24):
+        k.write("a", [Record(b"%d" % i, os.urandom(100_000), offset=i)])
+    becomes(lambda: k.offset("a", EARLIEST)[1] > 10, True, 20, "the start after further records")
+    check(k.offset("a", EARLIEST)[1] <= 13, "less than the limit is left")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("first", POLICIES)
+def test_no_change_of_the_policy_drops_a_record(t, first):
+    c = kafka_cluster(t)
+    k = connect(c).create("a", cleanup_policy=first, max_compaction_lag_ms=1)
+    changes = list(itertools.chain(*itertools.permutations(POLICIES, 2)))
+    for n, policy in enumerate(changes, 1):
+        equal(k.set("a", cleanup_policy=policy), 0, f"the change to {policy}")
+        write(k, "a", f"k{n}=1")
+        if n % 3 == 0 and policy != "delete":
+            trim(c, "a")
+        equal((offsets(k, "a"), k.settings("a")[1]["cleanup.policy"]), ([*range(n)], policy),
+              f"the records with {policy}")
+    equal(k.set("a", cleanup_policy="delete"), 0, "the last change")
+    c[1].kill()
+    c.start().ready()
+    copy(c, "b").ok()
+    k, wanted = connect(c), [*range(len(changes))]
+    for topic in "a", "b":
+        equal((offsets(k, topic), kept(c, topic)), (wanted, wanted), f"the records of {topic}")
+    equal(c.cli("log", "list", "a").ok().json[0]["retain_ms"], WEEK_MS, "the retention")
+    write(k, "a", "late=1")
+    equal(k.set("a", retention_ms=1), 0, "a short retention")
+    becomes(lambda: k.offset("a", EARLIEST), (0, len(changes) + 1), 30, "the start")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("policy", ("delete", "compact,delete"))
+def test_the_keys_of_a_view_go_with_their_records(t, policy):
+    c = kafka_cluster(t)
+    k = connect(c).create("a", cleanup_policy="compact")
+    write(k, "a", "old=1 again=1 stays=1")
+    trim(c, "a")
+    write(k, "a", "again=2")
+    equal((k.set("a", cleanup_policy=policy), k.cut("a", 2)), (0, (0, 2)), "DeleteRecords")
+    becomes(lambda: pairs(c, "a"), {"again": "2", "stays": "1"}, 20, "the view")
+    equal(kept(c, "a"), [2, 3], "the records")
+    equal(k.set("a", retention_ms=1), 0, "a short retention")
+    becomes(lambda: pairs(c, "a"), {}, 30, "the view after the retention")
+    equal(k.set("a", cleanup_policy="compact"), 0, "the way back")
+    c.cli("--log", "a", "append", "old", "2", "--if-absent").ok()
+    equal(pairs(c, "a"), {"old": "2"}, "the view at the end")
+
+
+def test_the_deleted_part_of_a_batch_enters_no_view_and_conditions_begin(t):
+    c = kafka_cluster(t)
+    k = connect(c).create("a").create("empty")
+    write(k, "a", "secret=1 stays=1")
+    equal(k.cut("a", 1), (0, 1), "DeleteRecords")
+    for topic in "a", "empty":
+        wait(lambda topic=topic: k.set(topic, cleanup_policy="compact") == 0, 20, "the change")
+        c.cli("--log", topic, "append", "lock", "me", "--if-absent", "--ttl", "1h").ok()
+        c.cli("--log", topic, "append", "lock", "you", "--if-absent").fails("ABORTED")
+    equal(pairs(c, "a"), {"stays": "1", "lock": "me"}, "the view")
+    trim(c, "a")
+    equal(kept(c, "a"), [1, 2], "the kept records")

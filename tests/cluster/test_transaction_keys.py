@@ -18,9 +18,14 @@ def view(c, log="a"):
     return {r["key"]: r["value"] for r in c.cli("--log", log, "scan").ok().json[:-1]}
 
 
-def test_a_log_of_log_create_takes_transactions(t):
+def create_log(c, name):
+    c.cli("log", "create", name).ok()
+    c.cli("topic", "set", name, "--config", "replog.transactions=true").ok()
+
+
+def test_a_log_of_log_create_takes_transactions_if_it_asks(t):
     c = kafka_cluster(t)
-    c.cli("log", "create", "a").ok()
+    create_log(c, "a")
     c.cli("--log", "a", "append", "ann", "ordered").ok()
     p = Producer(connect(c)).init().write("a", "ann=paid bob=ordered")
     equal(view(c), {"ann": "ordered"}, "the keys while it is open")
@@ -40,7 +45,7 @@ def test_a_log_of_log_create_takes_transactions(t):
 
 def test_a_log_takes_transactions_when_its_ttls_have_ended(t):
     c = kafka_cluster(t)
-    c.cli("log", "create", "a").ok()
+    create_log(c, "a")
     p = Producer(connect(c)).init()
     c.cli("--log", "a", "append", "brief", "v", "--ttl", "2s").ok()
     equal(p.try_produce("a", "k=v"), INVALID_RECORD, "the error")
@@ -111,7 +116,7 @@ def test_a_timeout_names_only_a_permitted_id(t):
 def test_a_get_at_a_follower_shortens_the_pause_between_rounds(t):
     """Without a read, each round would wait for a second."""
     c = kafka_cluster(t, 3)
-    c.cli("log", "create", "a").ok()
+    create_log(c, "a")
     p, logs = Producer(connect(c)).init(), Logs(t, c.others(c.leader())[0])
     waits = []
     for n in range(9):

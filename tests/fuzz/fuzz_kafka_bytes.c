@@ -199,6 +199,7 @@ static void try_settings(struct slice bytes) {
     if (given_is_valid(bytes)) CHECK(given_merge(&stored, bytes));
     settings_add_partition(&s, 0, 0, false, (uint64_t[TOPIC_SETTINGS]){0});
     settings_add_given(&s, given_list(stored));
+    CHECK(settings_limits(given_list(stored)).after_ms <= (uint64_t)s.values[SETTING_AFTER_MS]);
     (void)settings_edit(&s, slice_of_text(setting_rows[bytes.data[0] / 4 % SETTINGS].name),
                         (enum edit)(bytes.data[0] % 4),
                         (struct slice){bytes.data + 1, bytes.size_bytes - 1}, NULL);

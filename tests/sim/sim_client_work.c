@@ -259,6 +259,7 @@ static void report_answer(struct sim_open_append *t, replog_status status,
     if (status == REPLOG_ABORTED ||
         (t->log && sim_oracle_log_error(c->sim, t->log, t->floor, status, text)))
         return;
+    if (sim_service_lacks_key(c->sim, status, text)) return;
     if (status && must_succeed(c, t->asked_us, t->timeout_ms) && excuse_append(t, status, text))
         return;
     check_progress(c, t->asked_us, t->timeout_ms, "append", status, text);
@@ -285,6 +286,7 @@ static uint32_t make_append(struct sim_client *c, unsigned thread, unsigned log,
                            .value_max = s->value_max,
                            .percent_keyed = s->percent_keyed,
                            .percent_deletes = s->percent_deletes};
+    if (log && sim_oracle_log(c->sim, log).compacts && !percent(c, 10)) a.percent_keyed = 100;
     a.lane.all = a.ack == REPLOG_ACK_ALL && !s->options.session_name;
     a.numbered = !s->options.no_session && a.ack != REPLOG_ACK_LEADER;
     a.n_records = a.single ? 1 : (uint32_t)pick(c, 1, s->most_records);

@@ -51,7 +51,11 @@ size_t invariants_compactor(const struct core *c) {
     size_t n = log_table_count(c->catalog.table);
     for (size_t i = 0; i < n; i++) {
         const struct named_log *log = log_table_at(c->catalog.table, i);
-        if (k->log_id && log->state.id == k->log_id) check_pass(&k->pass, &log->state);
+        if (k->log_id && log->state.id == k->log_id && k->expiry.phase)
+            ORDERED("an expiry covers only kept records", k->expiry.end_offset,
+                    log->state.dropped.records);
+        else if (k->log_id && log->state.id == k->log_id)
+            check_pass(&k->pass, &log->state);
         if (log->leader.passes.term != k->term) continue;
         ORDERED("a pass has seen only applied records", log->leader.passes.seen_seq,
                 c->replay.applied_seq);

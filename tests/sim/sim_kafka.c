@@ -53,9 +53,9 @@ bool sim_kafka_find_leader(struct sim_kafka *k) {
     return sim_kafka_connect(k);
 }
 
-static void change_policy(struct sim_tenant *t) {
+static void change_policy(struct sim_tenant *t, const char *policy) {
     struct kafka_alterable_config edit = {slice_of_text("cleanup.policy"), 0,
-                                          slice_of_text("compact")};
+                                          slice_of_text(policy)};
     struct kafka_alterable_resource topic = {
         TYPE_TOPIC, slice_of_text(sim_log_name(SIM_OTHER_TOPIC)), {&edit, 1}};
     struct sim_kafka k;
@@ -67,6 +67,7 @@ static void change_policy(struct sim_tenant *t) {
 }
 
 static void create_compacted(struct sim_tenant *t) {
+    static const char *const policies[] = {"delete", "compact", "compact,delete"};
     const struct sim_log log = sim_oracle_log(t->sim, SIM_OTHER_TOPIC);
     bool has_lag = sim_tenant_one_in(t, 2);
     struct kafka_config settings[] = {
@@ -76,7 +77,7 @@ static void create_compacted(struct sim_tenant *t) {
         {slice_of_text("delete.retention.ms"),
          slice_of_text(sim_tenant_one_in(t, 2) ? "0" : "2000")},
         {slice_of_text(TOPIC_VIEW_SETTING), slice_of_text("false")}};
-    if (t->sim->has_new_policy || (t->sim->has_txns && sim_tenant_one_in(t, 4))) {
+    if (t->sim->has_new_policy || sim_tenant_one_in(t, 4)) {
         settings[0].value = slice_of_text(t->sim->has_new_policy ? "delete" : "compact,delete");
         settings[1] = (struct kafka_config){slice_of_text("retention.ms"), slice_of_text("1000")};
     }
@@ -86,8 +87,10 @@ static void create_compacted(struct sim_tenant *t) {
                                           {0},
                                           {settings, t->sim->has_no_view ? 5 : 4}};
     struct sim_kafka k;
-    if (log.id && !log.compacts && t->sim->has_new_policy && sim_tenant_one_in(t, 8))
-        change_policy(t);
+    if (log.id && t->sim->has_new_policy && sim_tenant_one_in(t, log.compacts ? 12 : 8))
+        change_policy(t, !log.compacts && sim_tenant_one_in(t, 2)
+                             ? "compact"
+                             : policies[sim_tenant_pick(t, 0, 2)]);
     if (log.id) return;
     sim_oracle_create_asked(t->sim);
     sim_kafka_init(&k, t, SIM_ADMIN);

@@ -8,6 +8,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "core/retention/compactor.h"
+#include "kafka/settings.h"
 #include "sim_impl.h"
 #include "sim_oracle_timers.h"
 #include "wal/wal.h"
@@ -94,6 +95,17 @@ void sim_tenant_start(struct sim_client *c, void (*step)(struct sim_tenant *t), 
 
 /* ---- Managing logs */
 
+static void permit_txns(struct sim_tenant *t, unsigned log, uint64_t id) {
+    uint8_t list[GIVEN_MAX_BYTES];
+    const struct given given = {.texts[SETTING_TXNS] = slice_of_text("true")};
+    struct buffer request = {0};
+    change_log_encode_request(
+        &request,
+        &(struct log_record){.change = LOG_SET, .id = id, .given = given_encode(&given, 0, list)},
+        false);
+    (void)sim_tenant_call(t, SIM_LOGS("SetLog"), &request, log);
+}
+
 static void change(struct sim_tenant *t, unsigned log, enum log_change what) {
     struct log_record r = {.change = what};
     struct buffer request = {0};
@@ -128,6 +140,7 @@ static void change(struct sim_tenant *t, unsigned log, enum log_change what) {
     CHECK(change_log_decode_reply(reply->data, reply->size_bytes, &listed, &is_created));
     sim_oracle_log_described(t->sim, log, floor, &listed.info);
     if (is_created) sim_oracle_log_created(t->sim, listed.info.id, r.mark.records);
+    if (t->sim->has_txns && !listed.info.settings.no_kv) permit_txns(t, log, listed.info.id);
 }
 
 /* Some requests are late retries, and name an earlier log. */

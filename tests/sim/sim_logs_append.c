@@ -29,6 +29,8 @@ static struct sim_append draw_append(struct sim_tenant *t, unsigned log) {
                            .single = sim_tenant_one_in(t, 4),
                            .percent_keyed = (unsigned)sim_tenant_pick(t, 0, 2) * 50,
                            .percent_deletes = 20};
+    if (log && sim_oracle_log(t->sim, log).compacts && !sim_tenant_one_in(t, 8))
+        a.percent_keyed = 100;
     a.n_records = a.single ? 1 : (uint32_t)sim_tenant_pick(t, 1, 4);
     a.value_max = log && sim_tenant_one_in(t, 2) ? APPEND_BYTES / a.n_records : 100;
     a.has_condition = sim_tenant_one_in(t, 3);

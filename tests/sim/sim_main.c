@@ -360,9 +360,10 @@ static int run_many(const struct sim_options *options, uint64_t from, uint64_t t
     printf(", %" PRIu64 " packed and %" PRIu64 " large blocks", t.counters.packed,
            t.counters.large);
     printf(", %" PRIu64 " batches and %" PRIu64 " fetched records of Kafka's clients, %" PRIu64
-           " blocks of their groups, %" PRIu64 " KEEP, %" PRIu64 " new policies",
+           " blocks of their groups, %" PRIu64 " KEEP, %" PRIu64 " new policies, %" PRIu64
+           " expiries",
            t.counters.batches, t.counters.fetched, t.counters.group_blocks, t.counters.keeps,
-           t.counters.policy_changes);
+           t.counters.policy_changes, t.counters.kept_expiries);
     printf("; %.1f s, %.1f seeds a second\nfaults: ", s, (double)(t.runs + t.failed) / s);
     print_faults(t.faults);
     printf("; %" PRIu64 " entries skipped by scans\n", t.counters.skipped);

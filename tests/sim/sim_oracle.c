@@ -323,8 +323,8 @@ static void check_condition(struct oracle *o, const struct block_header *h, uint
     if (p->log && !log)
         sim_fail(o->sim, "[no-log] append %" PRIu32 " is logged without the log of its condition",
                  number);
-    oracle_txn_require(o, !log || !log->first_txn_seq, "no-kv",
-                       "has a condition after transactions");
+    oracle_txn_require(o, !log || !log->first_txn_seq || p->condition_key == SIM_ANY_KEY, "no-kv",
+                       "has a condition on a key after transactions");
     uint64_t actual_seq = log ? log->data_seq : o->last_data_seq;
     if (p->condition_key != SIM_ANY_KEY) {
         const struct oracle_key *k = &(log ? log->keys : o->keys)[p->condition_key];

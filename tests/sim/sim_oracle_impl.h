@@ -100,6 +100,7 @@ struct oracle_part {
     uint64_t dropped_at;      /* the seq of the record that dropped it; UINT64_MAX: none */
     uint64_t piece_seq;       /* the end of its piece in the archive; 0: it was not moved there */
     uint64_t txn, decided_at; /* the seq of the end; UINT64_MAX: it is open. Both 0: it is plain */
+    bool is_compacted;        /* the trim that has dropped it has kept records */
     bool is_aborted, has_entry; /* has_entry: the last block of an abort that the stores know */
 };
 
@@ -123,10 +124,13 @@ struct oracle_log {
     uint64_t start_offset, start_seq;  /* of the last DeleteRecords that has raised it */
     uint64_t large_seq;    /* of the first record that has permitted large values; 0: none has */
     uint64_t clean_offset; /* the highest one of its KEEP records */
-    bool compacts;
-    uint64_t compacts_seq, view_seq; /* of the SET that has begun them; 0: the CREATE has */
-    uint64_t trimmed_seq;            /* the log begins after it */
-    uint64_t tombstone_ms, min_lag_ms;
+    enum topic_policy policy;
+    uint64_t view_seq;    /* of the SET that has begun it; 0: the CREATE has */
+    uint64_t kept_offset; /* the end of the last trim that has kept records */
+    uint64_t keyless_seq; /* an EXPIRE or a SETTLE may have left out the keys below this seq */
+    bool is_building;     /* as in struct log_txns */
+    uint64_t trimmed_seq; /* the log begins after it */
+    uint64_t tombstone_ms, min_lag_ms, max_lag_ms;
     struct buffer kept; /* sim_oracle_compaction.c: flags for each offset so far */
     uint64_t put_gone_seq[ORACLE_MAX_KEYS]; /* of the last KEEP that has removed a PUT of the key */
     uint64_t lost_seq;                      /* its last PUT or DELETE that was dropped, or its id */
@@ -303,6 +307,19 @@ void oracle_keep(struct oracle *o, struct oracle_log *log, uint64_t seq, struct 
 /* Checks that a reader from the beginning gets the last value of each key. */
 void oracle_check_kept(const struct oracle *o, const struct oracle_log *log, uint64_t seq);
 /* Returns true if compaction has removed the record at that offset. */
+static inline bool oracle_compacts(const struct oracle_log *log) {
+    return log->policy == TOPIC_COMPACTS || log->policy == TOPIC_EXPIRES;
+}
+static inline bool oracle_keeps(const struct oracle_log *log) {
+    return oracle_compacts(log) || (log->policy == TOPIC_HAS_COMPACTED && !log->no_kv);
+}
+/* Notes the CONFIG at `seq`, which has LEVEL_POLICIES. In sim_oracle_logs.c. */
+void oracle_upgrade_logs(struct oracle *o, uint64_t seq);
+/* Checks an EXPIRE against the retention, and deletes its keys. */
+void oracle_expire(struct oracle *o, struct oracle_log *log, uint64_t seq,
+                   const struct log_record *r);
+/* Returns true if a log has kept records that its retention by time should have dropped. */
+bool oracle_keeps_expired(const struct oracle *o, const struct oracle_log *log);
 bool oracle_is_compacted(const struct oracle_log *log, uint64_t offset);
 /* Returns true if a record is kept, although a later one with its key was trimmed, too. */
 bool oracle_keeps_too_much(const struct oracle_log *log);
@@ -340,7 +357,7 @@ uint64_t oracle_log_txns_content(const struct oracle *o, const struct oracle_log
 void oracle_add_undecided(struct oracle *o, struct oracle_log *log, const struct oracle_block *b,
                           uint64_t txn);
 /* Gives a log without a view one, by the SET at `seq`. */
-void oracle_begin_view(struct oracle_log *log, uint64_t seq);
+void oracle_begin_view(struct oracle_log *log, uint64_t seq, bool ends_lag);
 void oracle_decide(struct oracle *o, struct oracle_log *log, const struct part *end);
 void oracle_settle(struct oracle *o, struct oracle_log *log, const struct log_record *r);
 /* Checks and notes a TRIM that is about to drop the first n parts. */

@@ -58,8 +58,7 @@ void sim_oracle_batch_refused(struct sim *sim, uint32_t append) {
  * DeleteRecords is known, so it may be too low for an earlier seq. */
 static int64_t start_at(const struct oracle_log *log, uint64_t seq) {
     size_t n = log->n_dropped;
-    uint64_t upto_seq = log->compacts ? min_u64(seq, log->compacts_seq) : seq;
-    while (n > 0 && log->parts[n - 1].dropped_at > upto_seq) n--;
+    while (n > 0 && (log->parts[n - 1].dropped_at > seq || log->parts[n - 1].is_compacted)) n--;
     return (int64_t)max_u64(oracle_offset_after(log, n),
                             log->start_seq <= seq ? log->start_offset : 0);
 }

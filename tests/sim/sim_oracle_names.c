@@ -172,6 +172,7 @@ static void note_config(struct oracle *o, const replog_record *r) {
     if (config.level < o->level || (o->level && !o->lacks_floor && !config_has_floor(&config)))
         sim_fail(o->sim, "[version] the CONFIG at %" PRIu64 " lowers the level", r->seq);
     o->level = config.level;
+    if (o->level >= LEVEL_POLICIES) oracle_upgrade_logs(o, r->seq);
     o->lacks_floor = !config_has_floor(&config);
     if (o->released_seq == UINT64_MAX) o->released_seq = r->seq;
     for (uint32_t i = 0; i < config.n_members; i++)

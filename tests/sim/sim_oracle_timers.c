@@ -179,6 +179,7 @@ static const struct oracle_timer *expiry_of(const struct oracle_log *log, uint64
 bool oracle_may_have_expired(const struct oracle *o, const struct oracle_log *log, uint64_t seq,
                              uint64_t floor) {
     const struct oracle_timer *t = expiry_of(log, seq);
+    if (log && seq < log->keyless_seq) return true;
     return t && (floor == 0 || t->due_us <= max_u64(o->sim->peak_time_us, o->time_us));
 }
 

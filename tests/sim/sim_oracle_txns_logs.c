@@ -22,7 +22,7 @@ uint64_t oracle_stable_offset(const struct oracle_log *log, uint64_t seq) {
 }
 
 uint64_t oracle_owed_seq(const struct oracle_log *log, uint64_t seq) {
-    if (!log->first_txn_seq || (seq < log->first_txn_seq && !log->view_seq)) return seq;
+    if (!log->view_seq && (!log->first_txn_seq || seq < log->first_txn_seq)) return seq;
     for (size_t i = oracle_find_part(log, seq + 1); i-- > 0;)
         if (log->parts[i].decided_at <= seq && !log->parts[i].is_aborted)
             return log->parts[i].block.last_seq;
@@ -68,7 +68,8 @@ uint64_t oracle_log_txns_content(const struct oracle *o, const struct oracle_log
     if (!log->first_txn_seq) return 0;
     struct log_txns state = {.owed_seq = oracle_owed_seq(log, o->end_seq),
                              .settled_seq = log->settled_seq,
-                             .n_aborted = log->n_aborted};
+                             .n_aborted = log->n_aborted,
+                             .is_building = log->is_building};
     for (size_t i = log->n; i-- > log->n_stable;) {
         const struct oracle_part *p = &log->parts[i];
         uint8_t value[16];
@@ -112,6 +113,7 @@ void oracle_add_undecided(struct oracle *o, struct oracle_log *log, const struct
         log->n_stable = log->n_settled = log->n;
     }
     if (txn && !log->no_kv && log->n_settled == log->n) log->settled_seq = b->first_seq - 1;
+    log->is_building &= !txn;
     oracle_add_part(log, b);
     log->parts[log->n - 1].txn = txn;
     log->parts[log->n - 1].decided_at = txn ? UINT64_MAX : 0;
@@ -119,13 +121,15 @@ void oracle_add_undecided(struct oracle *o, struct oracle_log *log, const struct
     move_stable_place(o, log);
 }
 
-void oracle_begin_view(struct oracle_log *log, uint64_t seq) {
-    if (!log->first_txn_seq) {
-        log->first_txn_seq = seq;
-        log->n_stable = log->n;
-    }
+void oracle_begin_view(struct oracle_log *log, uint64_t seq, bool ends_lag) {
     log->no_kv = false;
     log->view_seq = seq;
+    if (!log->first_txn_seq) {
+        if (ends_lag && log->n_dropped == log->n) return;
+        log->first_txn_seq = seq;
+        log->n_stable = log->n;
+        log->is_building = ends_lag;
+    }
     log->n_settled = log->n_dropped;
     log->settled_seq = max_u64(log->trimmed_seq, log->id);
 }
@@ -144,12 +148,13 @@ void oracle_decide(struct oracle *o, struct oracle_log *log, const struct part *
     move_stable_place(o, log);
 }
 
-static void update_view(struct oracle *o, struct oracle_log *log, const struct oracle_block *b) {
+static void update_view(struct oracle *o, struct oracle_log *log, const struct oracle_block *b,
+                        uint64_t start_seq) {
     for (uint32_t i = 0; b->first_seq + i <= b->data_seq; i++) {
         struct oracle_record r;
         oracle_record(o, b->append, i, &r);
         if (r.key.size_bytes == 0) continue;
-        uint64_t hash = r.op == REPLOG_OP_PUT
+        uint64_t hash = r.op == REPLOG_OP_PUT && b->first_seq + i >= start_seq
                             ? oracle_entry_hash('k', log->id, r.key, b->first_seq + i, r.value)
                             : 0;
         log->content += hash - log->key_content[r.key_number];
@@ -163,6 +168,11 @@ void oracle_settle(struct oracle *o, struct oracle_log *log, const struct log_re
     if (r->mark.data_seq != log->settled_seq) return;
     oracle_txn_require(o, log->settled_seq && r->seq < oracle_stable_seq(log), "txn-settle",
                        "settles undecided records");
+    oracle_txn_require(o,
+                       !r->mark.records || log->start_offset >= log->records ||
+                           r->mark.records <= oracle_seq_of_offset(log, log->start_offset),
+                       "txn-settle", "leaves out records after the start offset");
+    log->keyless_seq = max_u64(log->keyless_seq, r->mark.records);
     while (log->n_settled < log->n && log->parts[log->n_settled].block.last_seq <= r->seq) {
         const struct oracle_part *p = &log->parts[log->n_settled++];
         if (p->is_aborted) continue;
@@ -170,10 +180,14 @@ void oracle_settle(struct oracle *o, struct oracle_log *log, const struct log_re
             o, !block_peek(rest.data, rest.size_bytes, &h, NULL) && h.hash == p->block.chain,
             "txn-settle", "settles other blocks than the plain and committed ones");
         rest = (struct slice){rest.data + h.length, rest.size_bytes - h.length};
-        update_view(o, log, &p->block);
+        update_view(o, log, &p->block, r->mark.records);
     }
     oracle_txn_require(o, rest.size_bytes == 0, "txn-settle", "settles an aborted block");
     log->settled_seq = r->seq;
+    if (log->is_building && log->n_settled == log->n) {
+        log->first_txn_seq = log->settled_seq = 0;
+        log->is_building = false;
+    }
     sim_counters(o->sim)->settles++;
 }
 

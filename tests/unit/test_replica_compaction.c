@@ -113,10 +113,20 @@ static void the_trim_of_a_delete_causes_a_pass(void **state) {
     assert_true(the_log()->leader.passes.ended_ms > ended_ms);
 }
 
+static void set_policy(enum topic_policy policy, unsigned flags) {
+    struct log_record record = {LOG_SET, LOG_SETS_MS | LOG_SETS_BYTES | flags,
+                                .id = the_log()->state.id};
+    log_record_set_topic(&record, TOPIC_POLICY, policy);
+    change(record);
+}
+
 static void a_record_without_a_key_stays_only_at_the_end(void **state) {
     (void)state;
+    set_policy(TOPIC_DELETES, 0);
     (void)put(NO_KEY);
-    trim(put(NO_KEY));
+    uint64_t seq = put(NO_KEY);
+    set_policy(TOPIC_COMPACTS, LOG_BEGINS_COMPACTION);
+    trim(seq);
     assert_int_equal(count_kept(), KEYS + 1);
 }
 

@@ -2,6 +2,7 @@
 #include "base/clock.h"
 #include "base/hash.h"
 #include "kafka/batches/batch.h"
+#include "state/compaction/kept_expiry.h"
 #include "state/entries/keys.h"
 #include "state_stage.h"
 
@@ -111,7 +112,7 @@ static void check_step(struct history *h) {
     assert_int_equal(compaction_skip_earlier(h->s->store, &log, time_ms, &to, NULL), REPLOG_OK);
     assert_in_range(to, from, log.dropped.records);
     for (; from < to; from++) assert_true(!is_kept[from] || h->records[from].time_ms < time_ms);
-    for (unsigned i = 0; i < log.dropped.records; i++) {
+    for (unsigned i = (unsigned)log_state_start_offset(&log); i < log.dropped.records; i++) {
         assert_false(is_kept[i] && h->records[i].gone_seq);
         if (is_kept[i] || h->records[i].gone_seq) continue;
         h->records[i].gone_seq = apply_seq(h->s->applier);
@@ -165,7 +166,8 @@ static void trim_all(struct history *h, uint64_t cleanable_seq) {
         struct buffer kept = {0};
         lookaheads_begin(&h->lookaheads, h->table_bytes, 0);
         assert_int_equal(compaction_keep(h->s->store, &log, cleanable_seq, &place, &budget,
-                                         &(struct compaction_tally){0}, &kept, NULL),
+                                         &(struct compaction_tally){0}, &kept, &(struct buffer){0},
+                                         NULL),
                          REPLOG_OK);
         assert_true(h->lookaheads.size_bytes <= h->table_bytes);
         if (keep(h, &kept, 10)) change(h->s, h->log, trim_at(log.id, place));
@@ -317,7 +319,8 @@ static void a_trim_without_a_view_keeps_no_replaced_record(void **state) {
     log = state_of(h.s, h.log);
     lookaheads_begin(&h.lookaheads, 1 << 20, 0);
     assert_int_equal(compaction_keep(h.s->store, &log, UINT64_MAX, &place, &budget,
-                                     &(struct compaction_tally){0}, &kept, NULL),
+                                     &(struct compaction_tally){0}, &kept, &(struct buffer){0},
+                                     NULL),
                      REPLOG_OK);
     (void)keep(&h, &kept, 0);
     change(h.s, h.log, trim_at(log.id, place));
@@ -339,6 +342,72 @@ static void a_pass_continues_after_the_last_lap_of_another_leader(void **state) 
     assert_int_equal(compaction_continue(h.s->store, &log, &pass, &budget, &kept, NULL), REPLOG_OK);
     assert_int_equal(pass.offset, h.n); /* although a lap has room for only one key */
     buffer_free(&kept);
+}
+
+/* Returns the stored size of the entries that end at `offset` or later, and that of the first. */
+static uint64_t measure(const struct history *h, uint64_t offset, uint64_t *first_bytes) {
+    const struct log_state log = state_of(h->s, h->log);
+    struct store_scan *scan;
+    struct kept_entry e;
+    uint64_t size_bytes = 0;
+    assert_int_equal(compaction_open(h->s->store, log.id, offset, &scan, NULL), REPLOG_OK);
+    for (*first_bytes = 0; !compaction_next(h->s->store, scan, log.dropped.records, &e, NULL);) {
+        size_bytes += e.rows.size_bytes + e.batches.size_bytes + e.single.bytes.size_bytes;
+        if (!*first_bytes) *first_bytes = size_bytes;
+    }
+    h->s->store->ops->scan_close(scan);
+    return size_bytes;
+}
+
+/* A leader may fail after any record. Returns the start offset. */
+static uint64_t expire(struct history *h, uint64_t old_seq, uint64_t retain_bytes) {
+    struct log_state log = state_of(h->s, h->log);
+    struct kept_expiry x = kept_expiry_begin(&log, old_seq, retain_bytes);
+    while (x.phase != KEPT_DONE) {
+        struct buffer kept = {0}, keys = {0};
+        assert_int_equal(
+            kept_expiry_continue(h->s->store, &log, &x, draw_budget(h), &kept, &keys, NULL),
+            REPLOG_OK);
+        append_kept(h, (struct log_record){.change = LOG_EXPIRE, .mark.records = x.start_offset},
+                    (struct slice){keys.data, keys.size_bytes});
+        buffer_free(&keys);
+        bool leads = keep(h, &kept, 10);
+        log = state_of(h->s, h->log);
+        if (!leads) x = kept_expiry_begin(&log, old_seq, retain_bytes);
+    }
+    return log_state_start_offset(&log);
+}
+
+static void an_expiry_drops_the_oldest_records_and_their_keys(void **state) {
+    for (unsigned seed = 1; seed <= 2 * SEEDS; seed++) {
+        struct history h = {.s = *state};
+        bool was_kept[RECORDS] = {false}, is_kept[RECORDS] = {false};
+        uint64_t first_bytes, start_offset;
+        begin(&h, "e", seed, SEEDS);
+        while (h.n < RECORDS) write_one(&h);
+        trim_all(&h, seed % 3 ? 0 : UINT64_MAX);
+        (void)read_kept(&h, was_kept);
+        if (seed % 2) {
+            unsigned last_old = (unsigned)rng_between(&h.rng, 0, RECORDS - 1);
+            start_offset = expire(&h, h.records[last_old].seq, 0);
+            assert_true(start_offset <= last_old + 1);
+            for (uint64_t i = start_offset; i <= last_old; i++) assert_false(was_kept[i]);
+        } else {
+            uint64_t limit_bytes = rng_between(&h.rng, 1, measure(&h, 0, &first_bytes));
+            start_offset = expire(&h, 0, limit_bytes);
+            uint64_t size_bytes = measure(&h, 0, &first_bytes);
+            assert_in_range(limit_bytes, size_bytes - first_bytes + 1, size_bytes);
+        }
+        (void)read_kept(&h, is_kept);
+        for (unsigned i = 0; i < RECORDS; i++) {
+            uint64_t seq;
+            assert_int_equal(is_kept[i], was_kept[i] && i >= start_offset);
+            if (h.no_kv || !h.records[i].key || is_replaced(&h, i, UINT64_MAX)) continue;
+            assert_int_equal(history_key_seq(h.s->store, state_of(h.s, h.log).id,
+                                             (struct slice){&h.records[i].key, 1}, &seq, NULL),
+                             is_kept[i] && !h.records[i].is_delete ? REPLOG_OK : REPLOG_NOT_FOUND);
+        }
+    }
 }
 
 /* Copies the kept records in pages of random sizes. Some arrive twice. */
@@ -407,6 +476,8 @@ int main(void) {
         cmocka_unit_test_setup_teardown(small_entries_merge_once_and_their_deletes_keep_their_age,
                                         setup, teardown),
         cmocka_unit_test_setup_teardown(a_trim_without_a_view_keeps_no_replaced_record, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(an_expiry_drops_the_oldest_records_and_their_keys, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(a_pass_continues_after_the_last_lap_of_another_leader,
                                         setup, teardown),

@@ -69,7 +69,8 @@ static uint64_t compact(struct stage *s, replog_status wanted) {
     struct compaction_budget budget = {SIZE_MAX, SIZE_MAX, 10000, 0, NULL};
     struct buffer kept = {0};
     assert_int_equal(compaction_keep(s->store, &log, UINT64_MAX, &place, &budget,
-                                     &(struct compaction_tally){0}, &kept, &s->w->err),
+                                     &(struct compaction_tally){0}, &kept, &(struct buffer){0},
+                                     &s->w->err),
                      wanted);
     buffer_free(&kept);
     if (wanted == REPLOG_OK) (void)change(s, "a", trim_at(log.id, place));

@@ -12,7 +12,7 @@ enum {
 /* ---- Preparing */
 
 static replog_status check_target(struct copy *c, const replog_log_info *target) {
-    if (c->found_topic[TOPIC_POLICY] != TOPIC_COMPACTS)
+    if (!topic_has_kept(c->found_topic))
         return error_set(
             &c->err, REPLOG_FAILED_PRECONDITION,
             "the source is a compacted partition, and log %s cannot hold its older records: " START_AGAIN,

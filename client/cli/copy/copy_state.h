@@ -127,7 +127,7 @@ static inline bool has_dropped(const replog_log_info *log) {
 }
 
 static inline bool has_kept_records(const struct copy *c) {
-    return c->topic[TOPIC_POLICY] == TOPIC_COMPACTS && start_of(&c->original) > 0;
+    return topic_has_kept(c->topic) && start_of(&c->original) > 0;
 }
 
 /* Returns the offset that the first record of the source has in the target. */

@@ -114,8 +114,9 @@ static bool is_alike(const struct topic_copy *t) {
     const struct listed_log *first = &t->source.first;
     if (t->mark_id) return c->found_topic[TOPIC_LAST_PARTITION] < c->n_partitions;
     for (unsigned i = 0; i < TOPIC_SETTINGS; i++)
-        if (i != TOPIC_START_OFFSET && i != TOPIC_COMPRESSION &&
-            c->found_topic[i] != first->topic[i])
+        if (i == TOPIC_POLICY ? topic_policy_of(c->found_topic) != topic_policy_of(first->topic)
+                              : i != TOPIC_START_OFFSET && i != TOPIC_COMPRESSION &&
+                                    c->found_topic[i] != first->topic[i])
             return false;
     return c->found.settings.retain_ms == first->info.settings.retain_ms;
 }

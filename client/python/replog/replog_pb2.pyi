@@ -1403,12 +1403,14 @@ class UpgradeReply(_message.Message):
     def __init__(self, previous_level: _Optional[int] = ..., level: _Optional[int] = ..., member_version: _Optional[str] = ..., backup_version: _Optional[str] = ..., features: _Optional[_Iterable[str]] = ..., begins_packing: bool = ...) -> None: ...
 
 class UpgradeRequest(_message.Message):
-    __slots__ = ["dry_run", "level"]
+    __slots__ = ["accept_compaction", "dry_run", "level"]
+    ACCEPT_COMPACTION_FIELD_NUMBER: _ClassVar[int]
     DRY_RUN_FIELD_NUMBER: _ClassVar[int]
     LEVEL_FIELD_NUMBER: _ClassVar[int]
+    accept_compaction: bool
     dry_run: bool
     level: int
-    def __init__(self, dry_run: bool = ..., level: _Optional[int] = ...) -> None: ...
+    def __init__(self, dry_run: bool = ..., level: _Optional[int] = ..., accept_compaction: bool = ...) -> None: ...
 
 class VerifyReply(_message.Message):
     __slots__ = ["began_us", "continues", "done_bytes", "has_more", "members", "place", "seq", "total_bytes"]

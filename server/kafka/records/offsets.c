@@ -233,7 +233,7 @@ static enum read_result plan_deletion(struct request *r, struct partition *p, st
     struct search *x = r->state;
     struct reader reader;
     uint64_t offset = in->offset == LATEST ? p->end_offset : (uint64_t)in->offset;
-    if (p->compacts)
+    if (p->only_compacts)
         refuse(r, p, KAFKA_POLICY_VIOLATION,
                "the records of a compacted topic cannot be deleted: write tombstones");
     else if (offset > p->end_offset)
@@ -246,8 +246,9 @@ static enum read_result plan_deletion(struct request *r, struct partition *p, st
         enum read_result result = reader_open(&reader, r, p, false, &x->archive);
         if (result == READ_OK && offset > p->start_offset) result = reader_seek(&reader, offset);
         reader_close(&reader);
-        if (result != READ_OK || !reader.seq) return result;
-        seq = reader.seq;
+        bool is_kept = read_source_is_kept(&reader.source, offset); /* so no block has to go */
+        if (result != READ_OK || !(reader.seq || is_kept)) return result;
+        seq = max_u64(reader.seq, 1);
     }
     plan->topic = p->topic;
     plan->operation = ACL_DELETE;

@@ -115,7 +115,7 @@ enum read_result reader_seek_time(struct reader *reader, uint64_t offset, int64_
     *end_offset = log->dropped.records;
     reader->r->c->work_bytes += 16 * (size_t)OPEN_BYTES;
     replog_status status = replica_find_store(reader->source.replica, &store, &err);
-    if (status == REPLOG_OK && reader->p->compacts) {
+    if (status == REPLOG_OK && topic_has_kept(log->topic)) {
         status = compaction_skip_earlier(store, log, time_ms, &offset, &err);
         if (status == REPLOG_OK && offset < *end_offset) return reader_seek(reader, offset);
     }

@@ -144,7 +144,7 @@ static void look_up(const struct indexing *x, struct partition *p, const struct 
     p->size_bytes = log_state_local_bytes(s) + log->observed.key_bytes;
     p->leader_epoch = epochs_at(&log->epochs, x->r->epoch_term);
     p->archived_offset = s->archived.records;
-    p->compacts = log_state_compacts(s);
+    p->only_compacts = s->topic[TOPIC_POLICY] == TOPIC_COMPACTS;
     /* The store cannot have later records yet, so the watch misses none. */
     if (x->flags & INDEX_WATCHES) watches_add(&p->watch, x->r->c, s->id);
 }

@@ -20,7 +20,7 @@ struct partition {
     uint64_t size_bytes;      /* of its blocks and keys on this member */
     int64_t leader_epoch;     /* -1: none */
     bool is_held;             /* a named consumer keeps the log from being deleted */
-    bool compacts;
+    bool only_compacts;
     struct watch watch;
 };
 struct partitions {

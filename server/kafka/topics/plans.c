@@ -179,7 +179,7 @@ static bool keeps_as_much(uint64_t limit, uint64_t wanted) {
  * create, and has no shorter retention. A growing topic takes such a log with its records. */
 static bool is_partition(const struct topic_log *log, const struct log_record *record) {
     return log && log->topic[TOPIC_LAST_PARTITION] == record->topic[TOPIC_LAST_PARTITION] &&
-           log->topic[TOPIC_POLICY] == record->topic[TOPIC_POLICY] &&
+           topic_policy_of(log->topic) == topic_policy_of(record->topic) &&
            keeps_as_much(log->retain_ms, record->retain_ms) &&
            keeps_as_much(log->retain_bytes, record->retain_bytes);
 }

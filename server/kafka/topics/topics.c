@@ -44,7 +44,8 @@ static struct topics *make_copy(const struct log_table *table) {
                                s->no_kv,
                                log_table_at(table, i)->epochs,
                                blob_ref(log_table_at(table, i)->given),
-                               large_limit_bytes(given_list(log_table_at(table, i)->given))};
+                               large_limit_bytes(given_list(log_table_at(table, i)->given)),
+                               settings_limits(given_list(log_table_at(table, i)->given))};
         t->by_id[i] = &t->logs[i];
         memcpy(t->logs[i].topic, s->topic, sizeof s->topic);
         name = stpcpy(name, s->name) + 1;

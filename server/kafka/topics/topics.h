@@ -13,8 +13,9 @@ struct topic_log {
     uint64_t topic[TOPIC_SETTINGS];
     bool no_kv;
     struct epochs epochs;
-    struct blob *given;   /* see record/given.h */
-    uint32_t value_bytes; /* see record/given.h */
+    struct blob *given;          /* see record/given.h */
+    uint32_t value_bytes;        /* see record/given.h */
+    struct record_limits limits; /* in partition 0: those of its topic */
 };
 /* All named logs, sorted by their names. A copy never changes. */
 struct topics {

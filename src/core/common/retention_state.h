@@ -40,6 +40,8 @@ struct compactor {
     uint64_t search_seq;   /* the applied seq when the worker began its last round */
     uint64_t term, log_id; /* of the running pass; log_id 0: no pass is running */
     struct compaction_pass pass;
+    struct kept_expiry expiry; /* with a phase, it runs in the place of a pass */
+    uint64_t changed_seq;      /* of the log's last SET when the expiry began */
     struct lookaheads lookaheads;
     size_t next_log;       /* the index of the log that had the last pass */
     uint64_t calm_ms;      /* until then, only urgent passes begin */

@@ -6,6 +6,8 @@
 
 #include "base/array.h"
 #include "base/check.h"
+#include "record/given.h"
+#include "record/topic_names.h"
 #include "state/tables/transactions.h"
 
 enum { SAMPLE_MS = 5000 };
@@ -137,7 +139,8 @@ enum log_verdict catalog_commit_change(struct core *c, const struct pending_reco
 }
 
 void catalog_commit_config(struct core *c, const struct pending_record *r) {
-    c->catalog.version += log_table_configure(c->catalog.table, r->config);
+    (void)log_table_configure(c->catalog.table, r->config);
+    c->catalog.version++;
 }
 
 enum consumer_verdict catalog_commit_consumer(struct core *c, const struct pending_record *r,
@@ -173,7 +176,9 @@ const struct log_proposed *catalog_proposed(struct core *c, struct named_log *lo
 
 void catalog_propose_change(struct named_log *log, const struct log_record *record, uint64_t seq) {
     if (record->change == LOG_SET) log->leader.proposed.changed_seq = seq;
-    if (record->flags & LOG_BEGINS_COMPACTION) log->leader.proposed.compacts = true;
+    if (record->change == LOG_SET && (record->topic_mask & 1u << TOPIC_POLICY) &&
+        record->id == log->state.id)
+        log->leader.proposed.policy = (uint8_t)(record->topic[TOPIC_POLICY] + 1);
     if (record->change == LOG_DELETE) log->leader.proposed.is_deleted = true;
     if (record->change != LOG_IMPORT || record->id != log->state.id ||
         !log_state_takes_import(&log->state, record))
@@ -185,6 +190,16 @@ void catalog_propose_change(struct named_log *log, const struct log_record *reco
 struct named_log *catalog_find(struct core *c, struct slice name) {
     struct named_log *log = log_table_find(c->catalog.table, name);
     return log && !catalog_proposed(c, log)->is_deleted ? log : NULL;
+}
+
+struct slice catalog_topic_given(const struct core *c, const struct named_log *log) {
+    struct slice topic;
+    uint64_t index;
+    if (topics_split_name(log->state.name, &topic, &index) && index > 0) {
+        const struct named_log *first = log_table_find(c->catalog.table, topic);
+        if (first && index <= first->state.topic[TOPIC_LAST_PARTITION]) log = first;
+    }
+    return given_list(log->given);
 }
 
 void catalog_propose_parts(struct core *c, const struct core_append *a, uint64_t last_seq) {

@@ -31,6 +31,8 @@ void catalog_tick(struct core *c);
 struct named_log *catalog_find(struct core *c, struct slice name);
 /* Returns the seq of a log's last PUT or DELETE, committed or not. */
 uint64_t catalog_last_data_seq(struct core *c, struct named_log *log);
+/* Returns the given settings of a log's topic, which partition 0 has. */
+struct slice catalog_topic_given(const struct core *c, const struct named_log *log);
 /* Returns the effect of this leader's records on a log. */
 const struct log_proposed *catalog_proposed(struct core *c, struct named_log *log);
 /* Returns the offset of the next record of a log from catalog_find. */
@@ -62,7 +64,16 @@ const struct open_txn *catalog_find_txn(const struct core *c, uint64_t txn);
 bool catalog_has_open_txns(const struct core *c);
 bool catalog_has_timers(const struct core *c, const struct named_log *log);
 static inline bool catalog_has_had_txns(const struct named_log *log) {
-    return log->state.txns.owed_seq || log->leader.proposed.has_txns;
+    return (log->state.txns.owed_seq && !log->state.txns.is_building) ||
+           log->leader.proposed.has_txns;
+}
+/* Returns true if a log has no view, or one that may lag. Conditions on keys and TTLs need it. */
+static inline bool catalog_lacks_keys(const struct named_log *log) {
+    return log->state.no_kv || log->state.txns.owed_seq || log->leader.proposed.has_txns;
+}
+/* Returns true if the next record may use the formats and rules of that feature level. */
+static inline bool catalog_permits(const struct core *c, uint32_t level) {
+    return c->members.current.config.level >= level;
 }
 
 #endif

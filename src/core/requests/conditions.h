@@ -19,6 +19,8 @@ bool conditions_cover(struct core *c, uint64_t seq);
  * records that the store lacked when `found` was read. */
 struct key_version conditions_find_key(struct core *c, struct named_log *log,
                                        const struct core_condition *condition);
+/* Implements spare_fn (retention/trimmer.h) with the index of recent keys. */
+bool conditions_spare_written(struct core *c, struct named_log *log, struct trim_point *point);
 /* Processes the result of a LOOKUP effect. */
 void conditions_looked_up(struct core *c, const struct core_event *event, struct core_effects *fx);
 /* Adds new blocks to the index, if it exists. Called before blocks are dropped from memory. */

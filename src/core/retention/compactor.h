@@ -14,9 +14,9 @@ bool compactor_may_search(struct core *c);
 /* Notes that the worker begins a round, and returns its budget. */
 struct compaction_budget compactor_begin_search(struct core *c);
 /* Begins a round for the compacted logs. Prepares a trim point that only continues or begins a
- * pass. Returns false if no pass is due. */
+ * pass or an expiry. Returns false if none is due. */
 bool compactor_choose(struct core *c, struct trim_point *point);
-/* Appends the KEEP records of such a step of a pass. Returns the seq that the store must have
+/* Appends the records of such a step. Returns the seq that the store must have
  * applied before the next round; 0 if the step has failed. */
 uint64_t compactor_take(struct core *c, struct named_log *log, struct trim_point *point,
                         struct core_effects *fx);

@@ -7,8 +7,10 @@
 
 #include "core/common/effects.h"
 #include "core/common/queries.h"
+#include "core/log/catalog.h"
 #include "core/log/local_log.h"
 #include "core/checkpoint/space.h"
+#include "record/levels.h"
 
 enum { PAUSE_MS = 1000, ASKED_PAUSE_MS = 100, REST_MS = 500, ROUND_BYTES = 2 << 20 };
 /* A log may have millions of aborts. This rate keeps their counts from delaying the rounds. */
@@ -71,6 +73,16 @@ static bool take_space(struct core *c, uint64_t size_bytes) {
     return has_room;
 }
 
+/* Returns the mark of a SETTLE. The records of a block have consecutive seqs, and a new view begins
+ * when the start offset lies in the first block. */
+static struct log_mark mark_of(const struct core *c, const struct log_state *log) {
+    uint64_t offset = log_state_start_offset(log);
+    bool is_cut = offset > log->dropped.records && topic_has_kept(log->topic) &&
+                  catalog_permits(c, LEVEL_POLICIES);
+    return (struct log_mark){log->txns.settled_seq, log->txns.is_building,
+                             is_cut ? log->first_seq + offset - log->dropped.records : 0};
+}
+
 void settler_gathered(struct core *c, struct core_effects *fx) {
     struct settler *k = &c->settler;
     bool has_passed_all = true;
@@ -81,7 +93,7 @@ void settler_gathered(struct core *c, struct core_effects *fx) {
         const struct log_record record = {.change = LOG_SETTLE,
                                           .id = x->log.id,
                                           .seq = x->upto_seq,
-                                          .mark.data_seq = x->log.txns.settled_seq,
+                                          .mark = mark_of(c, &x->log),
                                           .kept = {x->blocks.data, x->blocks.size_bytes}};
         struct named_log *log = log_table_find(c->catalog.table, name);
         if (log) log->leader.lags_in_settling = x->is_partial;
@@ -90,9 +102,10 @@ void settler_gathered(struct core *c, struct core_effects *fx) {
         if (x->is_partial || i + 1 == SETTLING_MAX_LOGS) k->due_ms = 0;
         has_passed_all &= !x->is_partial || record.seq > 0;
         if (has_passed_all) k->next_log = log_table_lower_bound(c->catalog.table, name) + 1;
-        if (record.seq > record.mark.data_seq && take_space(c, x->blocks.size_bytes))
-            k->record_seq =
-                max_u64(k->record_seq, local_log_append_change(c, x->log.name, &record, fx));
+        if (record.seq <= record.mark.data_seq || !take_space(c, x->blocks.size_bytes)) continue;
+        k->record_seq =
+            max_u64(k->record_seq, local_log_append_change(c, x->log.name, &record, fx));
+        if (log) log->leader.settle_seq = k->record_seq;
     }
     settler_free(c);
 }

@@ -5,10 +5,14 @@
 
 #include "core/common/state.h"
 
+/* Removes from the expired keys of a search those that were written since. Returns false if these
+ * are not known. */
+typedef bool spare_fn(struct core *c, struct named_log *log, struct trim_point *point);
+
 /* Begins a round if one is due: chooses logs, and adds a SEARCH effect for them. */
 void trimmer_tick(struct core *c, struct core_effects *fx);
 /* Ends the round: appends a TRIM record for each log whose trim point lies after its beginning. */
-void trimmer_points_found(struct core *c, struct core_effects *fx);
+void trimmer_points_found(struct core *c, spare_fn *spare, struct core_effects *fx);
 /* Lets requested truncations go on at the next tick, because a client waits. */
 void trimmer_hurry(struct core *c);
 /* Frees the results of the last round. */

@@ -214,13 +214,9 @@ static void spare_last(const struct log_state *log, struct kept_list *list) {
     if (has_end) list->items[list->n - 1].by_seq = 0;
 }
 
-/* Sets each by_seq to the seq of a record that replaces this one: the next record of its key in the
- * list, or else the result of find_newest. 0: no record does. A record without a key replaces
- * itself. A DELETE that is followed by another DELETE may count as last, which does no harm.
- * Keys that `only` lacks are not looked up, unless it is NULL. */
-static replog_status find_replacements(struct store *store, const struct log_state *log,
-                                       const struct key_offsets *only, struct kept_list *list,
-                                       replog_error *err) {
+replog_status compaction_find_replacements(struct store *store, const struct log_state *log,
+                                           const struct key_offsets *only, struct kept_list *list,
+                                           replog_error *err) {
     struct sorted_key *keys = malloc((list->n + 1) * sizeof *keys);
     replog_status status = REPLOG_OK;
     size_t n = 0;
@@ -246,7 +242,15 @@ static replog_status find_replacements(struct store *store, const struct log_sta
     return status;
 }
 
-/* Does the same with a table. Its records are all cleanable, so their exact seqs do not matter. */
+void compaction_list_key(const struct log_state *log, const struct kept_list *list, size_t i,
+                         struct buffer *keys) {
+    const struct kept_record record = kept_list_at(list, i);
+    struct slice key;
+    if (log->no_kv || list->items[i].by_seq || is_delete(list, i)) return;
+    if (find_key(&record, &key) && key.size_bytes) expired_key_encode(record.offset, key, keys);
+}
+
+/* Sets each by_seq from a table. Its records are all cleanable, so exact seqs do not matter. */
 static void find_in_table(const struct newest_keys *keys, const struct log_state *log,
                           struct kept_list *list) {
     struct slice key;
@@ -266,7 +270,7 @@ struct step {
     struct store *store;
     const struct log_state *log;
     struct compaction_budget *budget;
-    struct buffer *kept;
+    struct buffer *kept, *expired_keys;
     struct kept_list read;
     const struct newest_keys *keys; /* in the place of the view; NULL: the log has a view */
     /* The next entry: its records, its offsets, and the removals of the entries that it merges. */
@@ -287,7 +291,7 @@ static bool may_read(const struct step *s) {
 }
 
 static replog_status judge_read(struct step *s, const struct key_offsets *only, replog_error *err) {
-    if (!s->keys) return find_replacements(s->store, s->log, only, &s->read, err);
+    if (!s->keys) return compaction_find_replacements(s->store, s->log, only, &s->read, err);
     find_in_table(s->keys, s->log, &s->read);
     return REPLOG_OK;
 }
@@ -349,7 +353,9 @@ static replog_status keep_read(struct step *s, uint64_t cleanable_seq,
     replog_status status = judge_read(s, NULL, err);
     for (size_t i = 0; i < s->read.n && status == REPLOG_OK; i++) {
         const struct kept_item *k = &s->read.items[i];
-        bool stays = must_stay(k->by_seq, cleanable_seq);
+        bool has_expired = k->offset < log_state_start_offset(s->log);
+        bool stays = !has_expired && must_stay(k->by_seq, cleanable_seq);
+        if (has_expired) compaction_list_key(s->log, &s->read, i, s->expired_keys);
         count(s, i, stays, tally);
         if (stays) kept_list_add(&s->staying, *k, kept_list_at(&s->read, i).bytes);
         s->end_offset = k->offset + 1;
@@ -379,8 +385,8 @@ static void look_ahead(struct step *s, uint64_t cleanable_seq, uint64_t trimmed_
 replog_status compaction_keep(struct store *store, const struct log_state *log,
                               uint64_t cleanable_seq, struct history_place *place,
                               struct compaction_budget *budget, struct compaction_tally *tally,
-                              struct buffer *kept, replog_error *err) {
-    struct step s = {store, log, budget, kept, .first_offset = log->dropped.records};
+                              struct buffer *kept, struct buffer *keys, replog_error *err) {
+    struct step s = {store, log, budget, kept, keys, .first_offset = log->dropped.records};
     struct history_place done = {log->first_seq, log->dropped};
     struct decided_cursor cursor;
     struct history_block block;
@@ -411,6 +417,7 @@ replog_status compaction_keep(struct store *store, const struct log_state *log,
     if ((is_hole || is_undecodable(status, err)) && done.seq > log->first_seq) status = REPLOG_OK;
     if (status == REPLOG_OK) status = keep_read(&s, cleanable_seq, tally, err);
     if (done.before.records < place->before.records) *place = done;
+    kept->failed |= keys->failed;
     if (is_omitted && budget->slab_bytes) { /* the last slab covers these offsets */
         s.end_offset = done.before.records;
         s.is_changed = true;
@@ -712,9 +719,10 @@ replog_status compaction_export(struct store *store, const struct log_state *log
     struct kept_list list = {0};
     uint64_t end_offset = log->dropped.records;
     if (*offset >= end_offset) return REPLOG_OK;
+    *offset = max_u64(*offset, min_u64(log_state_start_offset(log), end_offset));
     replog_status status = read_page(store, log->id, *offset, &end_offset, max_bytes, &list, err);
     if (status == REPLOG_OK && marks_replaced && !log->no_kv)
-        status = find_replacements(store, log, NULL, &list, err);
+        status = compaction_find_replacements(store, log, NULL, &list, err);
     for (size_t i = 0; !status && i < list.n && list.items[i].offset < end_offset; i++) {
         struct kept_record record = kept_list_at(&list, i);
         if (list.items[i].by_seq) record.seq = 0;

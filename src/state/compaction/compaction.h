@@ -3,7 +3,8 @@
  * Before the leader trims such a log, it appends KEEP records (log_record.h) with the last record
  * of each key. Later the leader passes over the kept records, and removes the records whose key was
  * written again, and old DELETEs. The last record of a log always stays, so that a reader arrives
- * at the end. Aborted records are never kept, and replace none.
+ * at the end. Aborted records are never kept, and replace none. Nor are records before the start
+ * offset kept.
  *
  * Only a *cleanable* record replaces an earlier one: a record that is older than the log's
  * TOPIC_MIN_LAG_MS. So a read up to any younger offset has every key that existed there.
@@ -65,6 +66,7 @@ replog_status compaction_export(struct store *store, const struct log_state *log
 static inline uint64_t compaction_cleanable_seq(const struct log_state *log,
                                                 const struct ages *ages, uint64_t now_ms) {
     uint64_t lag_ms = log_state_min_lag_ms(log);
+    if (!log_state_compacts(log)) return 0;
     return lag_ms ? ages_find(ages, lag_ms, now_ms) : UINT64_MAX;
 }
 
@@ -81,12 +83,23 @@ struct compaction_tally {
     uint64_t stayed_bytes, removed_bytes;
     bool has_deletes; /* a DELETE has stayed */
 };
-/* Fills `kept` with the records before *place that must outlast a trim of `log` to *place. If the
- * budget ends earlier, moves *place back to the first block that was not examined. */
+/* Sets each by_seq to the seq of a record that replaces this one: the next record of its key in the
+ * list, or else the one in the view. 0: no record does. A record without a key replaces itself. A
+ * DELETE that is followed by another DELETE may count as last, which does no harm. Keys that `only`
+ * lacks are not looked up, unless it is NULL. */
+replog_status compaction_find_replacements(struct store *store, const struct log_state *log,
+                                           const struct key_offsets *only, struct kept_list *list,
+                                           replog_error *err);
+/* Appends the key of such a record to the list of an EXPIRE, if the view has that record. */
+void compaction_list_key(const struct log_state *log, const struct kept_list *list, size_t i,
+                         struct buffer *keys);
+/* Fills `kept` with the records before *place that must outlast a trim of `log` to *place, and
+ * `keys` for the records before its start offset. If the budget ends earlier, moves *place back to
+ * the first block that was not examined. */
 replog_status compaction_keep(struct store *store, const struct log_state *log,
                               uint64_t cleanable_seq, struct history_place *place,
                               struct compaction_budget *budget, struct compaction_tally *tally,
-                              struct buffer *kept, replog_error *err);
+                              struct buffer *kept, struct buffer *keys, replog_error *err);
 /* Fills `kept` for a trim to end_offset whose records are lost. */
 replog_status compaction_keep_none(struct store *store, const struct log_state *log,
                                    uint64_t end_offset, struct compaction_budget *budget,

@@ -104,6 +104,7 @@ void history_put_state(struct buffer *out, const struct log_state *state) {
     if (state->txns.owed_seq) {
         TXN_NUMBERS(PUT)
     }
+    if (state->txns.is_building) PUT(txns.is_building)
 #undef PUT
 }
 
@@ -125,6 +126,7 @@ static replog_status decode_state(struct slice name, struct slice value, uint64_
     if (c.offset < c.size_bytes) {
         TXN_NUMBERS(GET)
     }
+    if (c.offset < c.size_bytes) GET(txns.is_building)
 #undef GET
     return c.failed || c.offset != c.size_bytes ? malformed(err) : REPLOG_OK;
 }

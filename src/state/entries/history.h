@@ -40,7 +40,7 @@ enum history_kind {
 enum {
     HISTORY_PREFIX_BYTES = 9,
     HISTORY_MARK_BYTES = 16,
-    HISTORY_MAX_STATE_BYTES = 217 + 8 * TOPIC_SETTINGS
+    HISTORY_MAX_STATE_BYTES = 225 + 8 * TOPIC_SETTINGS
 };
 #define HISTORY_EXPIRES (UINT64_C(1) << 63)
 /* Appends what precedes a key of a log, or the seq of a block. */

@@ -224,8 +224,8 @@ static replog_status date_snapshot(struct store *store, const struct log_state *
                                    uint64_t *as_of_seq, replog_error *err) {
     struct log_state after = *before;
     replog_status status = history_refresh(store, &after, err);
-    if (status || !after.txns.settled_seq) return status;
-    *as_of_seq = min_u64(*as_of_seq, after.txns.settled_seq);
+    if (status) return status;
+    if (after.txns.settled_seq) *as_of_seq = min_u64(*as_of_seq, after.txns.settled_seq);
     if (after.txns.settled_seq == before->txns.settled_seq) return REPLOG_OK;
     return error_set(err, REPLOG_ABORTED, "the keys have changed at that moment: retry");
 }

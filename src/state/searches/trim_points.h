@@ -7,7 +7,7 @@
 #define STATE_SEARCHES_TRIM_POINTS_H
 
 #include "state/tables/ages.h"
-#include "state/compaction/compaction.h"
+#include "state/compaction/kept_expiry.h"
 #include "state/tables/retention.h"
 
 /* The inputs and the results of one search. */
@@ -27,8 +27,12 @@ struct trim_point {
     struct history_place place, wanted;
     uint64_t held_bytes; /* size of the blocks that should go, but that consumers hold */
     /* The rest is only for trim_point_find_for_leader, and a compacted log. If `pass` has an
-     * end_offset, the search continues that pass, and finds no trim point. */
+     * end_offset, or `expiry` a phase, the search continues that, and finds no trim point. */
     struct compaction_pass pass;
+    struct kept_expiry expiry;
+    uint64_t old_seq;      /* the records up to here exceed the retention: trim_expired_seq */
+    uint64_t start_offset; /* for the EXPIRE records before the KEEP records */
+    struct buffer keys;    /* likewise; the owner of the struct frees the buffer */
     uint64_t cleanable_seq;
     uint64_t divisor; /* a trim uses at most this fraction of the budget; 0: all of it */
     /* The log begins with records that no member has, up to this seq and offset; 0: it does not. */
@@ -38,7 +42,15 @@ struct trim_point {
     struct buffer forgotten; /* the transactions for the TRIM of any log; likewise */
     bool is_partial;         /* the budget has ended, so `place` lies before the permitted block */
 };
-/* Returns the bytes by which a named log exceeds its retain_bytes. */
+/* Returns the limits for a named log's blocks: its retention, or its history if it compacts. */
+struct retention_settings trim_limits(const struct log_state *log);
+/* Returns the last seq that the retention drops by age or on request, also among kept records. */
+uint64_t trim_expired_seq(const struct log_state *log, const struct ages *ages, uint64_t now_ms);
+/* Returns the limit for the size of the blocks and the kept records together; 0: none. */
+static inline uint64_t trim_total_bytes(const struct log_state *log) {
+    return log->topic[TOPIC_POLICY] == TOPIC_COMPACTS ? 0 : log->retain_bytes;
+}
+/* Returns the bytes by which a named log exceeds trim_limits. */
 uint64_t trim_excess_bytes(const struct log_state *log);
 /* Sets the inputs for a named log, as if no member or scan needed its records; the caller may lower
  * facts.limit_seq. Does not read the disk. */

@@ -17,7 +17,7 @@ struct log_proposed {
     uint64_t end_offset;  /* the offset after data_seq; only valid if data_seq is set */
     uint64_t wake_us;     /* no timer is due earlier, except timers of the running round */
     bool is_deleted, has_txns;
-    bool compacts; /* a SET begins its compaction */
+    uint8_t policy; /* of that leader's last SET with a policy, plus 1; 0: it has none */
 };
 
 /* The results of the last searches for the log's trim point.
@@ -39,7 +39,14 @@ struct log_trimming {
 struct log_passes {
     uint64_t term, ended_ms, seen_seq, size_bytes, added_bytes, written_bytes;
     uint64_t new_offset; /* for the next struct compaction_pass */
+    uint64_t policy;     /* with which these results were found */
     bool has_deletes, has_young_records;
+};
+
+/* The results of the last expiry (kept_expiry.h), which began with the SET at changed_seq.
+ * The size can exceed its limit once the sum of end.bytes and dropped.bytes reaches due_bytes. */
+struct log_expiries {
+    uint64_t term, changed_seq, removed_offset, young_seq, due_bytes;
 };
 
 /* A log has a backlog if the budget of its last search did not reach the trim point. was_there and
@@ -58,9 +65,11 @@ struct log_leader_part {
     struct log_proposed proposed; /* catalog.c */
     struct log_trimming trimming; /* trimmer.c */
     struct log_passes passes;     /* compactor.c */
+    struct log_expiries expiries; /* compactor.c */
     struct log_backlog backlog;   /* compactor.c */
     struct drop_lines drop_lines; /* drops.c */
     bool lags_in_settling;        /* settler.c: the last round has left decided blocks */
+    uint64_t settle_seq;          /* settler.c: of its last SETTLE, in any term */
     uint64_t recount_ms;          /* settler.c: rounds count the aborts again from this time on */
 };
 
@@ -91,6 +100,7 @@ struct log_observed_part {
     /* log_table.c, transactions.c: of the last REWRITE, SETTLE, or end of a transaction. Each may
      * permit a trim. */
     uint64_t released_seq;
+    uint64_t built_seq;           /* log_table.c: of the SETTLE that has completed a new view */
     struct log_sample samples[2]; /* catalog.c: of state.end, for the rates; the older one first */
     uint64_t key_bytes;           /* replica/log_figures.c: the last estimate of the keys' size */
 };

@@ -345,8 +345,25 @@ void log_state_add(struct log_state *s, uint64_t first_seq, uint64_t last_seq, s
     log_mark_add(&s->end, part);
 }
 
+static void set_policy(struct log_state *s, uint64_t policy) {
+    bool has_kept = topic_has_kept(s->topic);
+    if (policy == TOPIC_EXPIRES) s->topic[TOPIC_START_OFFSET] = log_state_start_offset(s);
+    /* The truncations of a compacted log have only asked for its compaction. */
+    if (policy == TOPIC_DELETES && log_state_compacts(s)) s->drop_upto = 0;
+    s->topic[TOPIC_POLICY] = policy == TOPIC_DELETES && has_kept ? TOPIC_HAS_COMPACTED : policy;
+}
+
+bool log_state_is_upgraded(const struct log_state *s, struct epoch_config config) {
+    return config.level >= LEVEL_POLICIES && s->topic[TOPIC_POLICY] == TOPIC_DOES_BOTH;
+}
+
 bool log_table_configure(struct log_table *t, struct epoch_config config) {
     uint64_t *base = &t->default_log.epochs.base;
+    for (size_t i = 0; i < t->n; i++) {
+        struct log_state *s = &t->by_name[i].log->state;
+        if (log_state_is_upgraded(s, config))
+            set_policy(s, log_state_prevents_compaction(s) ? TOPIC_DELETES : TOPIC_EXPIRES);
+    }
     if (config.level < LEVEL_EPOCHS || (*base && !config.is_adoption)) return false;
     *base = epochs_next_base(*base, config.time_us);
     for (size_t i = 0; i < t->n; i++) {
@@ -381,6 +398,8 @@ static enum log_verdict trim(struct named_log *log, const struct log_record *r) 
     if (is_held || r->seq <= s->first_seq || r->seq > s->last_seq + 1) return LOG_UNCHANGED;
     if (log_state_forgets(s, r)) s->txns.n_aborted -= r->n_forgotten;
     s->first_seq = r->seq;
+    if (topic_has_kept(s->topic) && !log_state_keeps(s) && r->mark.records > s->dropped.records)
+        s->topic[TOPIC_POLICY] = TOPIC_DELETES; /* the kept records were older */
     s->dropped = r->mark;
     if (s->id) bound_consumers(log);
     return LOG_DONE;
@@ -394,7 +413,7 @@ replog_status log_state_lacks_view(const struct log_state *s, replog_error *err)
 }
 
 bool log_state_takes_import(const struct log_state *s, const struct log_record *r) {
-    return log_state_compacts(s) && s->end.bytes == 0 && r->from_offset == s->end.records &&
+    return topic_has_kept(s->topic) && s->end.bytes == 0 && r->from_offset == s->end.records &&
            r->mark.records > r->from_offset;
 }
 
@@ -416,28 +435,37 @@ static enum log_verdict settle(struct named_log *log, uint64_t seq, const struct
     uint64_t *settled_seq = &log->state.txns.settled_seq;
     if (!*settled_seq || r->mark.data_seq != *settled_seq) return LOG_UNCHANGED;
     *settled_seq = r->seq;
+    if (log->state.txns.is_building && r->seq >= log->state.last_seq) {
+        log->state.txns = (struct log_txns){0};
+        log->observed.built_seq = seq;
+    }
     log->observed.released_seq = seq;
     return LOG_DONE;
 }
 
 /* The dropped records stay deleted. A new view lags like that of a log with transactions. */
-static void begin_compaction(struct log_state *s, bool wants_view) {
+static void begin_compaction(struct log_state *s, unsigned flags) {
     s->topic[TOPIC_START_OFFSET] = log_state_start_offset(s);
-    if (!s->no_kv || !wants_view) return;
+    if (!s->no_kv || (flags & LOG_NO_KV) || topic_has_kept(s->topic)) return;
     s->no_kv = false;
+    bool is_plain = (flags & LOG_POLICY_RULES) && !s->txns.owed_seq;
+    if (is_plain && s->first_seq > s->last_seq) return;
+    s->txns.is_building = is_plain;
     s->txns.settled_seq = s->first_seq - 1;
     if (!s->txns.owed_seq) s->txns.owed_seq = s->last_seq;
 }
 
 void log_state_set(struct log_state *s, const struct log_record *r) {
-    if ((r->flags & LOG_BEGINS_COMPACTION) && !log_state_compacts(s))
-        begin_compaction(s, !(r->flags & LOG_NO_KV));
+    if (r->flags & LOG_BEGINS_COMPACTION) begin_compaction(s, r->flags);
     if (r->flags & LOG_SETS_MS) s->retain_ms = r->retain_ms;
     if (r->flags & LOG_SETS_BYTES) s->retain_bytes = r->retain_bytes;
     if (r->flags & LOG_OF_TOPIC) s->drop_upto = max_u64(s->drop_upto, r->seq);
     for (unsigned i = 0; i < TOPIC_SETTINGS; i++) {
         bool only_rises = i == TOPIC_LAST_PARTITION || i == TOPIC_START_OFFSET;
-        if (r->topic_mask & 1u << i)
+        if (!(r->topic_mask & 1u << i)) continue;
+        if (i == TOPIC_POLICY && (r->flags & LOG_POLICY_RULES))
+            set_policy(s, r->topic[i]);
+        else
             s->topic[i] = only_rises ? max_u64(s->topic[i], r->topic[i]) : r->topic[i];
     }
 }
@@ -481,7 +509,8 @@ enum log_verdict log_table_apply(struct log_table *t, struct slice name, uint64_
     case LOG_CREATE:
         return log_state_has_settings(s, r) ? LOG_UNCHANGED : LOG_DIFFERS;
     case LOG_SET:
-        if ((r->flags & LOG_BEGINS_COMPACTION) && log_state_prevents_compaction(s))
+        if (((r->flags & LOG_BEGINS_COMPACTION) || r->topic[TOPIC_POLICY] == TOPIC_EXPIRES) &&
+            log_state_prevents_compaction(s))
             return LOG_DIFFERS;
         if (!given_merge(&log->given, r->given)) return LOG_NO_MEMORY;
         log_state_set(s, r);
@@ -498,6 +527,9 @@ enum log_verdict log_table_apply(struct log_table *t, struct slice name, uint64_
         return import_offsets(log, seq, r);
     case LOG_SETTLE:
         return settle(log, seq, r);
+    case LOG_EXPIRE:
+        s->topic[TOPIC_START_OFFSET] = max_u64(s->topic[TOPIC_START_OFFSET], r->mark.records);
+        break;
     case LOG_KEEP:
     case LOG_ACCESS:
         break;
@@ -556,7 +588,7 @@ static bool add_object(struct log_table *t, struct log_state *s, uint64_t seq,
     uint64_t local_seq = log_state_local_seq(s);
     for (size_t i = 0; i < r->n; i++) log_mark_add(&carry.part, r->pieces[i].part);
     *before = r->add.before;
-    if (log_state_compacts(s)) return false; /* its policy has changed during the upload */
+    if (log_state_keeps(s)) return false; /* its policy has changed during the upload */
     if (r->add.is_from_wal) {
         bool continues = carry.after_seq == s->last_seq;
         if (continues) *before = s->end;

@@ -75,14 +75,19 @@ static inline uint64_t log_state_archived_bytes(const struct log_state *s) {
 
 /* Returns true if the last record of each key outlasts a trim (compaction.h). */
 static inline bool log_state_compacts(const struct log_state *s) {
-    return s->topic[TOPIC_POLICY] == TOPIC_COMPACTS;
+    return topic_compacts(s->topic);
+}
+/* Returns true if KEEP records precede each trim. After its compaction, a log with a view keeps all
+ * records until they expire, because only an expiry deletes their keys (kept_expiry.h). */
+static inline bool log_state_keeps(const struct log_state *s) {
+    return s->no_kv ? topic_compacts(s->topic) : topic_has_kept(s->topic);
 }
 static inline uint64_t log_state_min_lag_ms(const struct log_state *s) {
     return max_u64(s->topic[TOPIC_MIN_LAG_MS], 1) - 1;
 }
 /* Returns the first offset that Kafka's clients can read. */
 static inline uint64_t log_state_start_offset(const struct log_state *s) {
-    return max_u64(log_state_compacts(s) ? 0 : s->dropped.records, s->topic[TOPIC_START_OFFSET]);
+    return max_u64(topic_has_kept(s->topic) ? 0 : s->dropped.records, s->topic[TOPIC_START_OFFSET]);
 }
 
 /* Returns the error for a get or a scan in a log with no_kv. */
@@ -229,8 +234,7 @@ static inline bool log_state_forgets(const struct log_state *s, const struct log
 /* Returns true if compaction could not reach all records of an uncompacted log: some are in the
  * archive, or were dropped and have left their keys in the view. */
 static inline bool log_state_prevents_compaction(const struct log_state *s) {
-    return !log_state_compacts(s) &&
-           (log_state_archived_bytes(s) || (!s->no_kv && s->dropped.bytes));
+    return !log_state_keeps(s) && (log_state_archived_bytes(s) || (!s->no_kv && s->dropped.bytes));
 }
 /* Takes over the settings of a SET. */
 void log_state_set(struct log_state *s, const struct log_record *record);
@@ -238,12 +242,14 @@ void log_state_set(struct log_state *s, const struct log_record *record);
  * outdated. */
 bool log_table_carry(struct log_table *t, uint64_t seq, const struct carry_record *record);
 
-/* What a CONFIG record means for the epochs. */
+/* What a CONFIG record means for the logs. */
 struct epoch_config {
     uint32_t level;
     bool is_adoption;
     uint64_t term, time_us; /* of its block */
 };
+/* Returns true if such a CONFIG changes the policy of a log. */
+bool log_state_is_upgraded(const struct log_state *s, struct epoch_config config);
 /* Applies a CONFIG. Returns true if it has given all logs a break. */
 bool log_table_configure(struct log_table *t, struct epoch_config config);
 

@@ -6,13 +6,15 @@
 
 enum { TXNS_MAX_OPEN = 16384, TXNS_MAX_SHARES = 1 << 18 };
 
-/* The transactions in the state of a log. All fields are 0 until its first transactional batch. */
+/* The transactions in the state of a log. All fields are 0 until its first transactional batch, or
+ * until it gets a view. */
 struct log_txns {
     /* The *stable place*: the first block of an open transaction. stable_seq 0: none is open. */
     uint64_t stable_seq, stable_offset;
     uint64_t owed_seq;          /* the end of the last block that is plain or committed */
     uint64_t settled_seq;       /* the key-value view has the blocks up to here; 0: no view lags */
     uint64_t n_open, n_aborted; /* the numbers of the log's entries in txn_store.h */
+    uint64_t is_building;       /* 1: the log has had no transaction, and only its new view lags */
 };
 
 /* A *share*: the blocks of an open transaction in one log. Other blocks may lie between them. */

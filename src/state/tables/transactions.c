@@ -30,6 +30,7 @@ const struct txn_share *txn_add_batch(struct log_table *t, struct named_log *log
         return NULL;
     if (!s->no_kv && log_state_final_seq(s) == s->last_seq) s->txns.settled_seq = first_seq - 1;
     if (!s->txns.owed_seq) s->txns.owed_seq = s->last_seq;
+    s->txns.is_building = false;
     find_stable_place(log);
     return &log->shares.items[log->shares.n - 1];
 }

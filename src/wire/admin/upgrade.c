@@ -4,14 +4,15 @@
 #include "wire/message.h"
 
 void upgrade_encode_request(struct buffer *out, struct upgrade_request request) {
-    MESSAGE_PACK(out, upgrade_request, .dry_run = request.is_dry_run, .level = request.level);
+    MESSAGE_PACK(out, upgrade_request, .dry_run = request.is_dry_run, .level = request.level,
+                 .accept_compaction = request.accepts_compaction);
 }
 
 bool upgrade_decode_request(const uint8_t *bytes, size_t size_bytes,
                             struct upgrade_request *request) {
     struct unpacked u = {0};
     const Replog__V1__UpgradeRequest *m = MESSAGE_UNPACK(&u, upgrade_request, bytes, size_bytes);
-    *request = (struct upgrade_request){.is_dry_run = m->dry_run, .level = m->level};
+    *request = (struct upgrade_request){m->dry_run, m->accept_compaction, m->level};
     return message_finish(&u);
 }
 

@@ -7,7 +7,7 @@
 #include "base/bytes.h"
 
 struct upgrade_request {
-    bool is_dry_run;
+    bool is_dry_run, accepts_compaction;
     uint32_t level;
 };
 void upgrade_encode_request(struct buffer *out, struct upgrade_request request);

@@ -138,7 +138,7 @@ class Settings(Sequence):
         twice = {} if api == "AlterConfigs" else {"topic twice": {}}  # Kafka would never reply
         case, odd = self.case(api, ODD_RESOURCES | twice | {
             case: {"configs": given} for case, given in oddities.items()})
-        name = f"t{len(self.pair.topics)}" if case == "compaction" else "a"  # that change is final
+        name = f"t{len(self.pair.topics)}" if case == "compaction" else "a"  # that needs keys
         if name != "a":
             self.ask("CreateTopics", "usual", timeout_ms=TIMEOUT_MS, topics=[new_topic(name)])
         resource = {"resource_type": TOPIC, "resource_name": name, "configs": usual}
