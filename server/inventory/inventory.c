@@ -81,11 +81,11 @@ static void join_topic(struct inventory *v, struct inventory_log *log, const str
     } else {
         uint64_t n = is_partition && !index ? s->topic[TOPIC_LAST_PARTITION] + 1 : 1;
         log->topic = v->topics.n++;
-        v->topics.items[log->topic] = (struct inventory_topic){
-            .row = log->row,
-            .partitions = n,
-            .missing = n,
-            .policy = policies[min_u64(s->topic[TOPIC_POLICY], TOPIC_HAS_GROUPS)]};
+        v->topics.items[log->topic] =
+            (struct inventory_topic){.row = log->row,
+                                     .partitions = n,
+                                     .missing = n,
+                                     .policy = policies[topic_policy_of(s->topic)]};
     }
     struct inventory_topic *t = &v->topics.items[log->topic];
     t->missing--;

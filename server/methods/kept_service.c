@@ -30,7 +30,7 @@ static replog_status export_page(const struct unary *u, uint64_t *offset, struct
     memcpy(log.name, u->log, sizeof log.name);
     replog_status status = replica_find_store(u->s->replica, &store, err);
     if (!status) status = history_refresh(store, &log, err);
-    if (!status && !log_state_compacts(&log))
+    if (!status && !topic_has_kept(log.topic))
         return error_set(err, REPLOG_FAILED_PRECONDITION,
                          "log %s is not compacted: read its records instead", u->log);
     if (!status)

@@ -167,6 +167,8 @@ static void previewed(struct replica_request *request, const struct replica_repl
     if (u->change.max_message_bytes)
         t.log.max_value_bytes = large_limit_bytes(
             large_change(u->change.max_message_bytes, (uint8_t[GIVEN_MAX_BYTES]){0}));
+    if (log.state.topic[TOPIC_POLICY] == TOPIC_EXPIRES) /* its compaction drops nothing */
+        log.state.topic[TOPIC_POLICY] = TOPIC_DELETES;
     trim_point_prepare(&log.state, log.consumers, reply->read_index.ages, reply->read_index.now_ms,
                        &t.point);
     buffer_append(&u->items, &t, sizeof t);

@@ -52,6 +52,12 @@ replog_status read_gather_kept(struct read_source *source, struct read_outlet *o
     uint64_t *offset = &o->ask.from_offset;
     struct source_block b = {0};
     size_t searched_bytes = 0;
+    uint64_t start_offset = log_state_start_offset(&source->log);
+    if (*offset && *offset < start_offset && source->log.topic[TOPIC_POLICY] != TOPIC_COMPACTS)
+        return error_caused(err, REPLOG_OUT_OF_RANGE, REPLOG_CAUSE_TRUNCATED,
+                            "offset %" PRIu64 " lies below the first offset of the log, %" PRIu64,
+                            *offset, start_offset);
+    *offset = max_u64(*offset, start_offset);
     replog_status status = read_source_open_kept(source, *offset, err);
     while (!status && chunk->size_bytes < share_bytes && searched_bytes < search_bytes &&
            !(status = read_source_next_kept(source, &b, err)) && !b.is_end) {

@@ -244,7 +244,7 @@ static enum run_result out_of_range(struct read *r, struct cause cause, const ch
 
 /* Has the first reply report the kept records, for a read that begins where the blocks begin. */
 static void note_omitted(struct read *r) {
-    if (log_state_compacts(&r->source.log))
+    if (topic_has_kept(r->source.log.topic))
         r->live.out.kept_note.omitted_before_offset = r->source.log.dropped.records;
 }
 
@@ -272,7 +272,7 @@ static replog_status find_begin(struct read *r, uint64_t index, replog_error *er
 static enum run_result below_log(struct read *r, const char *what) {
     const struct log_state *log = &r->source.log;
     uint64_t seq = r->live.out.next_seq;
-    if (r->live.out.ask.kept && log_state_compacts(log))
+    if (r->live.out.ask.kept && topic_has_kept(log->topic))
         return finish(r, REPLOG_UNAVAILABLE, CAUSE(NONE),
                       "a compaction has passed this read: continue at its next offset");
     if (seq > 1 && seq <= log->id)
@@ -329,7 +329,8 @@ static enum run_result send_kept(struct read *r, size_t share_bytes) {
     replog_status status =
         read_gather_kept(&r->source, o, share_bytes, SEARCHED_BYTES, &r->chunk, &err);
     bool has_room = !(r->chunk.size_bytes || r->chunk.failed) || send_chunk(r, share_bytes);
-    if (status != REPLOG_OK) return finish(r, status, cause_of_error(&err), err.text);
+    if (status && status != REPLOG_ABORTED)
+        return finish(r, status, cause_of_error(&err), err.text);
     return has_room ? RUN_AGAIN : RUN_PARK;
 }
 
@@ -346,8 +347,8 @@ static enum run_result find_offset(struct read *r, size_t share_bytes) {
     ask->log_id = r->source.log.id;
     if (status == REPLOG_OK && ask->kept && read_source_is_kept(&r->source, ask->from_offset))
         return send_kept(r, share_bytes);
-    r->live.out.kept_note.is_not_compacted = ask->kept && !log_state_compacts(&r->source.log);
-    ask->has_from_offset |= log_state_compacts(&r->source.log);
+    r->live.out.kept_note.is_not_compacted = ask->kept && !topic_has_kept(r->source.log.topic);
+    ask->has_from_offset |= topic_has_kept(r->source.log.topic);
     if (status == REPLOG_OK && ask->has_from_offset)
         status = read_source_find_offset(&r->source, ask->from_offset, &ask->from_seq, &err);
     if (status == REPLOG_ABORTED) return RUN_AGAIN;

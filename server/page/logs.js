@@ -24,7 +24,7 @@ const badges = (t) => [
   t.policy === "groups" && badge("internal")];
 
 /** Compaction leaves gaps between the offsets. @param {Row} t */
-const records = (t) => `${t.policy === "compact" && t.records ? "≤ " : ""}${count(t.records)}`;
+const records = (t) => `${t.policy.startsWith("compact") && t.records ? "≤ " : ""}${count(t.records)}`;
 
 /** @param {Row} t */
 function retention({ policy, retain_bytes: size, retain_ms: age, partitions }) {

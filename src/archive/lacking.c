@@ -79,7 +79,8 @@ static bool is_from_client(const uint8_t *bytes, const struct block_header *h) {
         return block_data_count(h) || op == REPLOG_OP_CONSUMER || op == REPLOG_OP_WORK;
     return block_next(bytes, h, &(struct block_walk){0}, &record) &&
            !log_record_decode((struct slice){record.value, record.value_bytes}, &change, NULL) &&
-           change.change != LOG_TRIM && change.change != LOG_KEEP && change.change != LOG_SETTLE;
+           change.change != LOG_TRIM && change.change != LOG_KEEP && change.change != LOG_SETTLE &&
+           change.change != LOG_EXPIRE;
 }
 
 /* Compares a block with the next one of *reader, which it opens if that is NULL. */

@@ -115,8 +115,7 @@ replog_status topic_defaults_parse(const char *text, struct topic_defaults *d, r
                              : d->settings.values[i] > 2
                                  ? "every write waits for a majority of the voters"
                                  : NULL;
-        /* Kafka Streams needs both policies, even if they only delete. */
-        if (caveat && i != SETTING_POLICY)
+        if (caveat)
             return REFUSE("%s is not enforced, so remove it: %s", setting_rows[i].name, caveat);
     }
     d->id = identify(d);

@@ -83,6 +83,7 @@ static replog_status derive(struct derivation *d, bool expires, replog_error *er
         buffer_clear(&d->key);
         history_put_prefix(&d->key, HISTORY_KEYS, d->log->id);
         buffer_append(&d->key, r.key, r.key_bytes);
+        if (topic_has_kept(d->log->topic) && kept.offset < log_state_start_offset(d->log)) continue;
         if (!r.key_bytes || !is_lost(d->j, true, slice_of(&d->key), slice_of(&d->key))) continue;
         status = store->ops->get_log(store, slice_of(&d->key), NULL, &seq, err);
         if (status == REPLOG_NOT_FOUND) status = REPLOG_OK;

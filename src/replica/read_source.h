@@ -98,9 +98,9 @@ replog_status read_source_unpack(struct read_source *s, struct source_block *blo
 
 /* Returns true if a record at that offset can only be a kept one, as of the last look. */
 static inline bool read_source_is_kept(const struct read_source *s, uint64_t offset) {
-    return log_state_compacts(&s->log) && offset < s->log.dropped.records;
+    return topic_has_kept(s->log.topic) && offset < s->log.dropped.records;
 }
-/* Begins to read at such an offset, in a snapshot of the store. */
+/* Begins to read at such an offset, in a snapshot of the store. ABORTED: look again. */
 replog_status read_source_open_kept(struct read_source *s, uint64_t offset, replog_error *err);
 /* Returns the next kept record as a block without a seq. The first ones may precede the offset.
  * After is_end, continue at kept.end_offset, which a later trim may have passed, too. */

@@ -276,7 +276,7 @@ static const struct {
     {PB_APPEND_REPLY_NO_LOG, REPLOG_NOT_FOUND, REPLOG_CAUSE_NO_LOG,
      "there is no log with this name: create it with 'replog log create'"},
     {PB_APPEND_REPLY_NO_KV, REPLOG_FAILED_PRECONDITION, REPLOG_CAUSE_NO_KV,
-     "either the log has had transactions, and takes no condition or TTL; or it was created with no_kv, so a condition cannot have a key, nor a record a TTL"},
+     "the log has had transactions, or was created with no_kv, so a condition cannot have a key, nor a record a TTL"},
     {PB_APPEND_REPLY_NO_LEASE, REPLOG_ABORTED, REPLOG_CAUSE_LEASE_LOST,
      "the lease of the job has ended, and another worker may have it"}};
 

@@ -168,7 +168,8 @@ bool change_log_decode_request(const uint8_t *bytes, size_t size_bytes, enum log
 
 replog_status change_log_check(const struct log_record *r, replog_error *err) {
     uint64_t policy = r->topic[TOPIC_POLICY];
-    if (policy > TOPIC_DOES_BOTH || r->topic[TOPIC_LAST_PARTITION] >= REPLOG_MAX_LOGS)
+    if (policy == TOPIC_HAS_GROUPS || policy > TOPIC_HAS_COMPACTED ||
+        r->topic[TOPIC_LAST_PARTITION] >= REPLOG_MAX_LOGS)
         return error_set(err, REPLOG_INVALID_ARGUMENT,
                          "these are not the settings of a topic: Kafka's groups cannot be copied");
     if (r->topic[TOPIC_COMPRESSION] > TOPIC_ZSTD)

@@ -191,8 +191,7 @@ static uint64_t count_partitions(const struct listed_log *log) {
 }
 
 static void put_topic(struct buffer *b, const struct listed_log *log) {
-    if (log->topic[TOPIC_POLICY] == TOPIC_COMPACTS)
-        buffer_printf(b, "; compacted, older records not counted");
+    if (topic_has_kept(log->topic)) buffer_printf(b, "; compacted, older records not counted");
     if (count_partitions(log) > 1)
         buffer_printf(b, "; first of %" PRIu64 " partitions", count_partitions(log));
 }
@@ -206,7 +205,7 @@ static void put_listed_json(struct buffer *b, const struct listed_log *log) {
         JSON_NUMBER("timers", log->timers.n), JSON_NUMBER("timer_bytes", log->timers.bytes),
         JSON_NUMBER("timer_late_ms", log->timers.late_ms),
         JSON_NUMBER("partitions", count_partitions(log)),
-        JSON_BOOL("compacted", log->topic[TOPIC_POLICY] == TOPIC_COMPACTS));
+        JSON_BOOL("compacted", topic_compacts(log->topic)));
     json_close_object(b);
 }
 

@@ -267,7 +267,8 @@ static void dump_log(struct dump *d) {
     static const char *const names[] = {
         [LOG_CREATE] = "create",     [LOG_SET] = "set",       [LOG_DELETE] = "delete",
         [LOG_TRUNCATE] = "truncate", [LOG_TRIM] = "trim",     [LOG_KEEP] = "keep",
-        [LOG_IMPORT] = "import",     [LOG_SETTLE] = "settle", [LOG_ACCESS] = "access"};
+        [LOG_IMPORT] = "import",     [LOG_SETTLE] = "settle", [LOG_ACCESS] = "access",
+        [LOG_EXPIRE] = "expire"};
     static const char *const settings[TOPIC_COMPRESSION] = {
         "last_partition",  "start_offset", "policy",     "append_time",
         "max_batch_bytes", "tombstone_ms", "min_lag_ms", "max_lag_ms"};
@@ -281,6 +282,7 @@ static void dump_log(struct dump *d) {
     if (creates && r.mark.records) add_number(d, "first_offset", r.mark.records);
     if (r.seq) add_number(d, "upto_seq", r.change == LOG_TRIM ? r.seq - 1 : r.seq);
     if (r.change == LOG_IMPORT) add_number(d, "first_offset", r.from_offset);
+    if (r.change == LOG_EXPIRE) add_number(d, "start_offset", r.mark.records);
     if (r.change == LOG_KEEP || r.change == LOG_IMPORT || r.change == LOG_ACCESS)
         add_number(d, "kept_bytes", r.kept.size_bytes);
     for (unsigned i = 0; i < TOPIC_COMPRESSION; i++)

@@ -28,8 +28,7 @@ uint64_t catalog_count(const struct catalog *c, struct slice topic) {
 
 struct lag_log catalog_offsets(const struct listed_log *log) {
     const replog_log_info *info = &log->info;
-    uint64_t dropped =
-        log->topic[TOPIC_POLICY] == TOPIC_COMPACTS ? 0 : info->appended_records - info->records;
+    uint64_t dropped = topic_has_kept(log->topic) ? 0 : info->appended_records - info->records;
     return (struct lag_log){info->id, max_u64(dropped, log->topic[TOPIC_START_OFFSET]),
                             info->appended_records};
 }

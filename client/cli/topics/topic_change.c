@@ -147,7 +147,10 @@ static replog_status widen(struct topic_cmd *cmd, bool validate_only) {
 static bool changes_retention(const struct topic_cmd *cmd) {
     for (size_t n = 0; n < cmd->n_edits; n++) {
         enum setting i = settings_find(cmd->edits[n].name);
-        if (i == SETTING_RETAIN_MS || i == SETTING_RETAIN_BYTES) return true;
+        if (i == SETTING_RETAIN_MS || i == SETTING_RETAIN_BYTES ||
+            (i == SETTING_POLICY &&
+             strcmp(settings_text(cmd->edits[n].value).text, "compact") != 0))
+            return true;
     }
     return false;
 }
@@ -170,10 +173,9 @@ static replog_status find_limits(struct topic_cmd *cmd, struct log_record *limit
     for (const struct kafka_alterable_config *e = cmd->edits; e < cmd->edits + cmd->n_edits; e++)
         (void)settings_edit(&s, e->name, (enum edit)e->config_operation, e->value, NULL);
     const struct log_record all = settings_record(&s);
-    *limits = (struct log_record){
-        .change = LOG_SET, .retain_ms = all.retain_ms, .retain_bytes = all.retain_bytes};
     if (settings_have_effect(&s, SETTING_RETAIN_MS))
-        limits->flags = all.flags & (LOG_SETS_MS | LOG_SETS_BYTES);
+        *limits = (struct log_record){LOG_SET, all.flags & (LOG_SETS_MS | LOG_SETS_BYTES),
+                                      .retain_ms = all.retain_ms, .retain_bytes = all.retain_bytes};
     return REPLOG_OK;
 }
 
@@ -188,17 +190,23 @@ static replog_status preview(struct topic_cmd *cmd, uint64_t n, struct drops *dr
     replog_status status = find_limits(cmd, &limits);
     if (!status && !cmd->catalog.logs) status = catalog_load(&cmd->catalog, k, cmd->name);
     k->timeout_ms = timeout_ms;
+    bool has_uncounted = false;
     drops->is_known = !status;
     progress_start(&progress);
-    for (uint64_t i = 0; !status && limits.flags && i < n; i++) {
+    for (uint64_t i = 0; !status && limits.change && i < n; i++) {
         const struct listed_log *log =
             catalog_partition(&cmd->catalog, slice_of_text(cmd->name), i);
-        if (!log || !log->info.records) continue;
+        /* A preview counts no kept records, and knows no other policy. */
+        has_uncounted |= log && (log->topic[TOPIC_POLICY] == TOPIC_COMPACTS ||
+                                 catalog_offsets(log).start_offset + log->info.records <
+                                     log->info.appended_records);
+        if (!log || !log->info.records || !limits.flags) continue;
         if (progress_due(&progress)) progress_line("%" PRIu64 " of %" PRIu64 " partitions", i, n);
         status = drops_add(drops, log->info.name, &limits, &k->err);
         *n_records += drops->total.log.info.records;
     }
     progress_end(&progress);
+    drops->is_known &= !has_uncounted;
     return status;
 }
 
@@ -211,24 +219,25 @@ static replog_status alter(struct topic_cmd *cmd) {
                                                 &(struct kafka_incremental_alter_configs_reply){0});
 }
 
-/* Warns of a change to the policy "compact". A dry run also checks the partitions, which the leader
+/* Warns of a change that begins compaction. A dry run also checks the partitions, which the leader
  * does only for a real change. */
 static replog_status check_new_policy(struct topic_cmd *cmd, uint64_t n) {
     bool compacts = false, changes = false;
     for (const struct kafka_alterable_config *e = cmd->edits; e < cmd->edits + cmd->n_edits; e++)
         compacts |= settings_find(e->name) == SETTING_POLICY && e->config_operation == EDIT_SET &&
-                    strcmp(settings_text(e->value).text, "compact") == 0;
+                    strstr(settings_text(e->value).text, "compact");
     if (!compacts) return REPLOG_OK;
     if (!cmd->catalog.logs && catalog_load(&cmd->catalog, &cmd->k, cmd->name))
         return cmd->k.err.status;
     for (uint64_t i = 0; i < n; i++) {
         const struct listed_log *log =
             catalog_partition(&cmd->catalog, slice_of_text(cmd->name), i);
-        if (!log || log->topic[TOPIC_POLICY] == TOPIC_COMPACTS) continue;
+        if (!log || topic_compacts(log->topic)) continue;
         const replog_log_info *info = &log->info;
         changes = true;
-        if (cmd->is_dry_run && (log->info.archived_bytes ||
-                                (!info->settings.no_kv && info->appended_bytes > info->bytes)))
+        if (cmd->is_dry_run &&
+            (log->info.archived_bytes || (!info->settings.no_kv && !topic_has_kept(log->topic) &&
+                                          info->appended_bytes > info->bytes)))
             return kafka_call_fail(
                 &cmd->k, REPLOG_FAILED_PRECONDITION,
                 "log %s has records in the archive, or has a view and has dropped records: create a compacted topic instead",
@@ -237,7 +246,7 @@ static replog_status check_new_policy(struct topic_cmd *cmd, uint64_t n) {
     if (changes)
         fprintf(
             stderr,
-            "replog: warning: the policy compact is final, and drops all records without a key\n");
+            "replog: warning: compaction drops replaced records, and all records without a key\n");
     return REPLOG_OK;
 }
 

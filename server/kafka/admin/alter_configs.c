@@ -24,7 +24,7 @@ static bool check_policy(struct request *r, struct plan *plan, const struct topi
         if (log && (log->topic[TOPIC_POLICY] == TOPIC_COMPACTS) != compacts)
             return plan_refuse(
                 r, plan, KAFKA_INVALID_CONFIG,
-                "only one of the logs %s and %s is compacted: set cleanup.policy=compact for the topic, or replace the wrong one with 'replog log copy'",
+                "only one of the logs %s and %s is compacted: set cleanup.policy for the topic, or replace the wrong one with 'replog log copy'",
                 first->name, log->name);
     }
     return true;
@@ -85,7 +85,9 @@ static void plan_edits(struct request *r, struct plan *plan,
     }
     plan->last = plan->record = settings_change(&s, &before);
     bool begins = plan->record.flags & LOG_BEGINS_COMPACTION; /* also after an interruption */
-    if (!(begins ? check_views(r, plan, log, &s) : check_policy(r, plan, log))) return;
+    if (begins ? !check_views(r, plan, log, &s)
+               : !settings_has(s.changed, SETTING_POLICY) && !check_policy(r, plan, log))
+        return;
     if (status || settings_check(&s, &before, &err)) {
         (void)plan_refuse(r, plan, KAFKA_INVALID_CONFIG, "%s", err.text);
         return;

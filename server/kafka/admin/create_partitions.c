@@ -17,6 +17,7 @@ static bool plan_growth(struct request *r, struct plan *plan,
                                        .retain_bytes = log->retain_bytes};
     for (enum topic_setting i = TOPIC_POLICY; i < TOPIC_SETTINGS; i++)
         log_record_set_topic(&plan->record, i, log->topic[i]);
+    if (log->no_kv) plan->record.topic[TOPIC_POLICY] = topic_policy_of(log->topic);
     uint8_t list[GIVEN_MAX_BYTES];
     if (log->value_bytes > REPLOG_MAX_VALUE_BYTES)
         plan->record.given = request_copy(r, large_change(log->value_bytes, list));
