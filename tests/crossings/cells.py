@@ -71,8 +71,11 @@ def set_by_both_protocols(row):
     row.partitions[-1].retain_ms = 30 * DAY_MS
 
 
-def set_refuses_other_policy(row):
-    equal(row.stage.kafka().set(row.topic, cleanup_policy="delete"), wire.INVALID_CONFIG, "policy")
+def set_keeps_records_through_other_policies(row):
+    for policy in "delete", "compact,delete", "compact":
+        equal(row.stage.kafka().set(row.topic, cleanup_policy=policy), 0, f"the policy {policy}")
+        for log in row.partitions:
+            log.check_kafka(row.stage.kafka())
     set_log_by_log(row)
 
 

@@ -17,7 +17,8 @@ TABLE = {
     columns.set_retention: {
         "default": cells.set_refuses_empty_name,
         "keyed user compressed keyless topic packed queue timers open": cells.set_by_both_protocols,
-        "compacted large viewless committed aborted": cells.set_refuses_other_policy,
+        "compacted large viewless committed aborted":
+            cells.set_keeps_records_through_other_policies,
         "groups": cells.set_keeps_groups,
     },
     columns.describe: {
