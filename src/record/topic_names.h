@@ -55,4 +55,9 @@ static inline uint64_t topics_search_offset(uint64_t end_offset, uint64_t n_part
 #define TOPICS_TOMBSTONE_TEXT                                                                      \
     "the key has a value in partition %u, and a later tombstone in partition %u: write the key again, or delete it with 'replog topic produce --delete'"
 
+/* The prefix of the sessions of copies, and the session of replog-import. Their appends pass the
+ * limits of a topic. */
+#define TOPICS_COPY_SESSION   "log-copy/"
+#define TOPICS_IMPORT_SESSION "kafka:import"
+
 #endif
