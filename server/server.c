@@ -154,6 +154,7 @@ void server_use_system(struct server *s) {
     replica_io_use_threads(&s->io);
     aside_use_files(&s->io);
     mutex_init(&s->signal_lock);
+    mutex_init(&s->strays_lock);
 }
 
 /* ---- Starting */

@@ -30,8 +30,8 @@ extern "C" {
  *
  * replog_get returns the latest value in any partition, and ignores `stale`. It fails with
  * FAILED_PRECONDITION and REPLOG_CAUSE_LATER_TOMBSTONE if another partition has deleted the key
- * since. In a compacted topic whose value is where an append would put it, it searches only the
- * last 10,000 records for that. Otherwise it reads the topic. */
+ * since. It reads the topic for that. In a compacted topic, a member reads each record only once
+ * after its start, as long as all tombstones are where an append would put them. */
 replog_status replog_client_topic(replog_client *client, const char *name, replog_client **topic,
                                   replog_error *err);
 

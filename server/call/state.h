@@ -83,6 +83,8 @@ struct server {
     atomic_uint status_calls; /* number of open Status calls */
     atomic_size_t item_bytes; /* of the lists that wait for a read worker */
     uint64_t n_name_changes;  /* of struct topic_widths, at the last tick */
+    struct mutex strays_lock;
+    struct stray_bound *strays; /* under that lock (topics/strays.h); NULL until it is needed */
     struct server_stats stats;
 };
 

@@ -11,6 +11,7 @@
 #include "server/call/names.h"
 #include "server/call/scope.h"
 #include "server/call/unary.h"
+#include "server/topics/strays.h"
 #include "state/entries/keys.h"
 #include "wire/topics.h"
 #include "wire/unary.h"
@@ -41,6 +42,9 @@ struct search {
     size_t index, best;            /* the present partition, and that of the latest value */
     size_t n_values, n_tombstones; /* at the beginning of the stage */
     uint64_t offset, end_offset;   /* left to read in the present partition; 0 and 0: not begun */
+    /* While it seeks stray tombstones: the partition has none before this offset. */
+    uint64_t clean_offset;
+    bool seeks_strays;
 };
 
 static struct search *search_of(const struct unary *u) {
@@ -69,6 +73,14 @@ static bool is_best_at_home(const struct unary *u) {
 
 /* ---- Reading a partition */
 
+static void note_stray(const struct unary *u, const replog_record *r, uint64_t offset) {
+    struct search *s = search_of(u);
+    s->seeks_strays =
+        r->op != REPLOG_OP_DELETE ||
+        topics_partition_of((struct slice){r->key, r->key_bytes}, count_hits(u)) == s->index;
+    s->clean_offset = offset + s->seeks_strays;
+}
+
 /* Notes the records of the key in a block. With `value`, takes only that at the hit's offset. */
 static void visit(const struct unary *u, const struct source_block *b, struct buffer *value) {
     struct hit *hit = &hits_of(u)[search_of(u)->index];
@@ -76,6 +88,7 @@ static void visit(const struct unary *u, const struct source_block *b, struct bu
     replog_record r;
     for (struct block_walk at = {0}; block_next(b->bytes, &b->header, &at, &r); offset++) {
         if (offset < search_of(u)->offset) continue;
+        if (search_of(u)->seeks_strays) note_stray(u, &r, offset);
         if (slice_compare((struct slice){r.key, r.key_bytes}, key_of(u)) != 0) continue;
         if (value && offset == hit->offset) {
             buffer_append(value, r.value, r.value_bytes);
@@ -137,8 +150,9 @@ static uint64_t plan_read(const struct unary *u, const struct log_state *log) {
     struct search *s = search_of(u);
     const struct hit *hit = &hits_of(u)[s->index];
     s->end_offset = log->end.records;
-    if (s->stage == TOMBSTONES)
-        s->offset = topics_search_offset(s->end_offset, count_hits(u), is_best_at_home(u));
+    s->seeks_strays = s->stage == TOMBSTONES && s->index != home_of(u);
+    s->clean_offset = 0;
+    if (s->seeks_strays) s->offset = strays_first_offset(u->s, log->id, count_hits(u));
     if (!hit->has_view || !hit->has_value) {
         s->offset = max_u64(s->offset, log_state_start_offset(log));
         return 0;
@@ -158,6 +172,8 @@ static replog_status read_slice(const struct unary *u, struct buffer *value, rep
         status = !seq && read_source_is_kept(&source, s->offset)
                      ? read_kept(u, &source, value, err)
                      : read_blocks(u, &source, seq, value, err);
+    if (!status && s->clean_offset)
+        strays_raise(u->s, source.log.id, count_hits(u), s->clean_offset);
     read_source_close(&source);
     if (status && seq) s->offset = s->end_offset = 0;
     if (status == REPLOG_OUT_OF_RANGE || (!status && s->offset < s->end_offset))

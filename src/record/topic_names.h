@@ -43,15 +43,7 @@ static inline bool topics_split_all(struct slice log, struct slice *topic) {
 
 /* Returns the partition that Kafka's Java client chooses for a key. */
 uint64_t topics_partition_of(struct slice key, uint64_t n_partitions);
-/* Returns the offset from which a get searches a partition for a tombstone of its key. A search of
- * all records takes long. So it is brief if the latest value is where topics_partition_of puts it:
- * neither a widening nor a writer with that rule can have left a later tombstone elsewhere. */
-static inline uint64_t topics_search_offset(uint64_t end_offset, uint64_t n_partitions,
-                                            bool is_brief) {
-    enum { BRIEF_RECORDS = 10000 }; /* of all partitions together */
-    return is_brief ? end_offset - min_u64(end_offset, BRIEF_RECORDS / n_partitions + 1) : 0;
-}
-/* The error of that search. Takes the partition of the value, and that of the tombstone. */
+/* The error of a get. Takes the partition of the value, and that of the tombstone. */
 #define TOPICS_TOMBSTONE_TEXT                                                                      \
     "the key has a value in partition %u, and a later tombstone in partition %u: write the key again, or delete it with 'replog topic produce --delete'"
 

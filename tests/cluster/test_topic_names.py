@@ -156,6 +156,26 @@ def test_an_append_to_the_partition_of_its_key_prevails_over_a_fast_clock(t):
     fails(lambda: logs("Get", log="a#*", key=b"abc"), "NOT_FOUND")
 
 
+def test_a_get_finds_a_tombstone_behind_many_records(t):
+    c = kafka_cluster(t)
+    logs = topic_of(t, c, 2)
+    logs("Append", log="a#*", records=[{"key": key, "value": b"v"} for key in (b"k", b"stays")])
+    other = f"a#{1 - c.cli('topic', 'get', 'a', 'k').ok().json[0]['partition']}"
+
+    def fill():
+        for _ in range(12):
+            logs("Append", log=other, records=[{"key": b"filler", "value": b"v"}] * 1000)
+
+    fill()
+    equal(logs("Get", log="a#*", key=b"k").value, b"v", "the value")
+    logs("Append", log=other, records=[{"key": b"k", "op": "DELETE"}])
+    fill()
+    for _ in range(2):
+        fails(lambda: logs("Get", log="a#*", key=b"k"), "FAILED_PRECONDITION", "later tombstone")
+        c.cli("topic", "get", "a", "k").fails("later tombstone")
+        equal(logs("Get", log="a#*", key=b"stays").value, b"v", "another value")
+
+
 def check_gets(c, logs, topic, key, records):
     def get():
         return logs("Get", log=f"{topic}#*", key=key)

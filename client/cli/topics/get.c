@@ -7,6 +7,7 @@
 #include "client/cli/topics/records.h"
 #include "client/cli/topics/walk.h"
 #include "client/lib/calls/probe.h"
+#include "replog/topics.h"
 
 static const char help[] =
     "usage: replog topic get NAME KEY [--partition N] [--raw]\n"
@@ -77,16 +78,31 @@ static replog_status ask_store(struct get *g, uint64_t index) {
     return REPLOG_OK;
 }
 
+/* Returns true if the leader knows no later tombstone. It remembers what it has read. */
+static bool is_confirmed(struct get *g) {
+    struct kafka_caller *k = &g->walk.caller;
+    replog_client *topic;
+    void *value = NULL;
+    size_t size_bytes;
+    if (replog_client_topic(k->client, k->name, &topic, NULL)) return false;
+    replog_status status = replog_get(topic, g->key.data, g->key.size_bytes, false, 0, &value,
+                                      &size_bytes, NULL, NULL);
+    bool is_same = !status && !slice_compare((struct slice){value, size_bytes},
+                                             (struct slice){g->value.data, g->value.size_bytes});
+    free(value);
+    replog_client_close(topic);
+    return is_same;
+}
+
 /* Reads the others for a tombstone if one partition has the only value. Reads that partition, for
  * the time of the value, only if there is one. */
 static replog_status search_tombstones(struct get *g) {
     struct walk *w = &g->walk;
     uint64_t only = g->value_index;
-    bool is_brief = only == topics_partition_of(g->key, w->n_spans), has_tombstone = false;
+    bool has_tombstone = false;
+    if (is_confirmed(g)) return REPLOG_OK;
     replog_status status = walk_locate(w, WALK_EARLIEST);
     const struct span of_value = w->spans[only];
-    for (struct span *s = w->spans; s < w->spans + w->n_spans; s++)
-        s->offset = max_u64(s->offset, topics_search_offset(s->end, w->n_spans, is_brief));
     w->spans[only].end = 0;
     if (!status) status = walk_run(w);
     for (size_t i = 0; i < w->n_spans; i++) has_tombstone |= g->hits[i].has_tombstone;
