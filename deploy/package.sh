@@ -63,7 +63,9 @@ replog ($version) unstable; urgency=medium
 END
 
 echo "package.sh: building version $version; the log is $out/build.log"
-if ! (cd "$work/replog" && dpkg-buildpackage --build=binary --no-sign) >"$out/build.log" 2>&1; then
+# Another compiler on the PATH would link a libstdc++ that no package of Debian provides.
+if ! (cd "$work/replog" && PATH=/usr/sbin:/usr/bin:/sbin:/bin \
+    dpkg-buildpackage --build=binary --no-sign) >"$out/build.log" 2>&1; then
     tail -n 30 "$out/build.log" >&2
     fail 1 "the build failed"
 fi
