@@ -147,8 +147,8 @@ struct store_ops {
     replog_status (*reclaim)(struct store *s, bool is_short, uint64_t free_bytes,
                              replog_error *err);
     /* Has the bytes of all deleted and overwritten entries erased from the files. With round 0, the
-     * store chooses the time. Otherwise it begins at once: repeat the call with that number until it
-     * returns true. Rounds rise. For one thread. May be NULL. */
+     * store chooses the time. Otherwise it begins at once: repeat the call with that number until
+     * it returns true. Rounds rise. For one thread. May be NULL. */
     bool (*erase)(struct store *s, uint64_t round);
     /* Reads about 1 MiB of the store from the disk, to find damage (DATA_LOSS), and sets *bytes to
      * the amount. Advances *position, which is empty at first. NOT_FOUND: that was the last part.

@@ -89,7 +89,8 @@ def test_a_block_that_no_wal_has_stops_no_leader_and_names_the_recovery(t):
         status = c.status()
         return status and status["leader"] and "replog recover" in status["health"]["advice"]
 
-    wait(lambda: advises_recovery() and not time.sleep(3) and advises_recovery(), 90, "the advice", 1)
+    wait(lambda: advises_recovery() and not time.sleep(3) and advises_recovery(),
+         90, "the advice", 1)
     term = c.status()["term"]
     for _ in range(20):
         c.append("other", "value")

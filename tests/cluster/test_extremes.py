@@ -179,7 +179,7 @@ def all_reach_the_libraries(t, seq):
 @at_low_and_high_seqs
 def all_are_exported_and_copied(t, seq):
     def check_copy(log, records, keys):
-        # With the times that a copy adds, the fullest batch is large: plain gRPC reads it in pieces.
+        # A copy adds times, which make the fullest batch large: plain gRPC reads it in pieces.
         same([r[1:] for r in from_json(c.read("--log", log))], [r[1:] for r in records], log)
         same([p[:2] for p in scanned(logs, log)], [p[:2] for p in pairs_of(keys)], f"keys of {log}")
 

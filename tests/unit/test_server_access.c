@@ -12,6 +12,7 @@
 #include <cmocka.h>
 
 #include "server/call/access_impl.h"
+#include "server/call/names.h"
 
 /* "secret" and its SHA-256 */
 #define TOKEN "Bearer secret"
@@ -45,6 +46,11 @@ bool rpc_call_is_encrypted(const struct rpc_call *call) {
 const char *rpc_call_peer(const struct rpc_call *call) {
     (void)call;
     return "10.0.0.9:555";
+}
+/* These servers have no replica, and so no topics. */
+struct slice names_stored(struct server *s, struct slice log) {
+    (void)s;
+    return log;
 }
 
 static const struct rpc_identity reader = {"dashboard", "Berlin\nread\n", "", "", ""},

@@ -109,3 +109,11 @@ void erasure_request(struct core *c, const struct core_event *event, struct core
         }
     }
 }
+
+void erasure_follow(struct core *c, struct erase_round round) {
+    if (round.seq) c->erasure.round = round;
+}
+
+void erasure_note_report(struct core *c, struct erase_report report) {
+    c->erasure.report = report;
+}

@@ -13,6 +13,10 @@
 #include "core/common/state.h"
 
 void erasure_tick(struct core *c);
+/* Takes the round that the leader has sent, if there is one. */
+void erasure_follow(struct core *c, struct erase_round round);
+/* Takes what this member has erased. */
+void erasure_note_report(struct core *c, struct erase_report report);
 /* Answers CORE_EV_ERASE. */
 void erasure_request(struct core *c, const struct core_event *event, struct core_effects *fx);
 

@@ -1,6 +1,6 @@
 /* eraser.h: does this member's part of a round of erasure (core/checkpoint/erasure.h). It removes
- * the trimmed blocks from the WAL's files, and then has the store erase its deleted entries. For the
- * scrub worker. */
+ * the trimmed blocks from the WAL's files, and then has the store erase its deleted entries. For
+ * the scrub worker. */
 #ifndef REPLICA_REPAIR_ERASER_H
 #define REPLICA_REPAIR_ERASER_H
 
