@@ -86,7 +86,9 @@ static void visit(const struct unary *u, const struct source_block *b, struct bu
     struct hit *hit = &hits_of(u)[search_of(u)->index];
     uint64_t offset = b->offset;
     replog_record r;
-    for (struct block_walk at = {0}; block_next(b->bytes, &b->header, &at, &r); offset++) {
+    const uint64_t end_offset = offset + block_data_count(&b->header);
+    for (struct block_walk at = {0};
+         offset < end_offset && block_next(b->bytes, &b->header, &at, &r); offset++) {
         if (offset < search_of(u)->offset) continue;
         if (search_of(u)->seeks_strays) note_stray(u, &r, offset);
         if (slice_compare((struct slice){r.key, r.key_bytes}, key_of(u)) != 0) continue;

@@ -20,12 +20,15 @@ SCRUB = ["--scrub-start-ms", "500"]
 LINES = [f"k{i:04}\t{random.randbytes(500).hex()}" for i in range(3000)]
 
 
-def filled(t, size, prepare=lambda node: None, options=OPTIONS):
-    """Returns a cluster with data, and its last member, which is stopped."""
+def filled(t, size, prepare=lambda node: None, options=OPTIONS, cuts=()):
+    """Returns a cluster with data, and its last member, which is stopped. No group of a WAL has
+    keys from both sides of a cut."""
     c = t.cluster(size, extra=options, http=True, start=False)
     prepare(c[size])
     c.start().ready()
-    checkpoint_of(c, c.append_lines(LINES, batch=50)[-1]["last_seq"])
+    for first, end in zip((0, *cuts), (*cuts, len(LINES))):
+        last_seq = c.append_lines(LINES[first:end], batch=50)[-1]["last_seq"]
+    checkpoint_of(c, last_seq)
     c.wait_equal()
     c[size].stop()
     return c, c[size]
@@ -63,7 +66,7 @@ def test_the_scrub_repairs_an_unreadable_sector_of_the_log(t):
 
 def test_two_members_repair_nearby_sectors_from_each_other(t):
     """A reader must not fail for a sector that it only reads ahead."""
-    c, _ = filled(t, 2)
+    c, _ = filled(t, 2, cuts=(1200, 1250, 1300, 1350))
     c[1].stop()
     for node, key in zip(c.nodes, (1225, 1325)):
         break_sector(node, "wal/*.seg", key)

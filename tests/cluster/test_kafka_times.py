@@ -20,7 +20,8 @@ QUIET = ["--scrub", "off"]
 
 def import_records(k, topic, count):
     """Writes a record from a wrong clock, old records, and a later record at `count` + 1."""
-    k.create(topic).write(topic, [Record(None, b"", (), FUTURE, 0)])
+    k.create(topic, message_timestamp_after_max_ms=2**63 - 1)
+    k.write(topic, [Record(None, b"", (), FUTURE, 0)])
     old = [batch([Record(None, random.randbytes(1000)) for _ in range(STEP)]) for _ in range(4)]
     for i in range(count // STEP):
         equal(k.produce(topic, old[i % 4]), (0, 1 + i * STEP), "a batch")

@@ -24,7 +24,7 @@ def takes(c, topic, time_ms, partition=0):
     """Returns true if both ports store a record with that time, and false if neither does."""
     error = connect(c).produce(topic, wire.batch([Record(b"k", b"v", (), time_ms)]), partition)[0]
     line = f'{{"key": "k", "value": "v", "event_time_ms": {time_ms}}}\n'
-    result = c.cli("--log", f"{topic}#{partition}" if partition else topic, "append", "--format",
+    result = c.cli("--log", f"{topic}#{partition:d}", "append", "--format",
                    "json", "--file", "-", stdin=line.encode())
     if error:
         equal(error, INVALID_TIMESTAMP, "the error")

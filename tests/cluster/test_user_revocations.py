@@ -79,7 +79,9 @@ def test_a_deny_for_a_name_as_people_type_it_holds_or_fails(t: Test) -> None:
                  "CN=Shop"):
         site.c.cli("acl", "add", name, *deny).fails("would have no effect")
     site.acl("add alice --deny --operation read --topic a --topic Orders").fails("no topic has")
-    for topic in ("orders#0", "orders#*", "orders#1*", ".*", "Topic:orders", "Ord*"):
+    refusal = site.acl("add alice --deny --operation read --topic orders#0")
+    check(refusal.rc == 2 and b"covers all partitions" in refusal.err, f"a refusal: {refusal}")
+    for topic in ("orders#*", "orders#1*", ".*", "Topic:orders", "Ord*"):
         site.acl(f"add alice --deny --operation read --topic {topic}").fails("would have no effect")
     equal(site.acl("list --deny").ok().json, [], "the denials")
     for name in ("Alice", "CN=Shop", "CN=app,O=Acme\\, Inc."):
