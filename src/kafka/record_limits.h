@@ -3,6 +3,7 @@
 #define KAFKA_RECORD_LIMITS_H
 
 #include <inttypes.h>
+#include <stdbool.h>
 
 struct record_limits {
     uint64_t before_ms, after_ms; /* the distance of its time from the present; INT64_MAX: any */

@@ -93,7 +93,10 @@ replog_status rocks_purge_end(struct store_rocksdb *r, replog_error *err) {
 /* A scan keeps the tables that it has begun with. */
 bool rocks_erase(struct store *s, uint64_t round) {
     struct store_rocksdb *r = rocks_of(s);
-    if (!round) return r->purge.is_requested = true;
+    if (!round) {
+        r->purge.is_requested = true;
+        return true;
+    }
     r->purge.wanted_round = round;
     return r->purge.done_round >= round && rocks_property(r, "rocksdb.total-sst-files-size") ==
                                                rocks_property(r, "rocksdb.live-sst-files-size");

@@ -138,9 +138,9 @@ static void an_idle_cluster_comes_to_rest(void **state) {
     (void)state;
     change_log(LOG_CREATE);
     (void)append("a", 1, 'k', 100);
-    world_run(w, 3 * ERASE_MS);
+    world_run(w, UINT64_C(3) * ERASE_MS);
     uint64_t seq = world_snapshot(w, 1).last_seq;
-    world_run(w, 3 * ERASE_MS);
+    world_run(w, UINT64_C(3) * ERASE_MS);
     assert_int_equal(world_snapshot(w, 1).last_seq, seq);
 }
 

@@ -180,7 +180,7 @@ static void offsets_expire_after_seven_idle_days_of_running(void **state) {
     struct group_table *t = &all->groups;
     uint64_t now_ms = 1;
     (void)state;
-    t->retention_ms = 7 * 24 * (uint64_t)HOUR_MS;
+    t->retention_ms = (uint64_t)HOUR_MS * 24 * 7;
     for (int round = 0; round < 2; round++) {
         assert_true(group_table_commit(t, group_table_add(t, name, now_ms), log, &offset, now_ms));
         for (int i = 1; i < 7 * 24; i++)

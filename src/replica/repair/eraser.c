@@ -35,7 +35,7 @@ static uint64_t purge(struct eraser *e, const struct replica_view *view) {
         return report(e, e->report.seq, ERASE_IS_DAMAGED, WAITS_MS);
     uint64_t seq = e->round.is_urgent ? e->round.seq : 0;
     if ((seq || view->drop_upto > e->dropped_seq) && !store->ops->erase(store, seq))
-        return report(e, e->report.seq, ERASE_COMPACTS_STORE, 5 * WORKS_MS);
+        return report(e, e->report.seq, ERASE_COMPACTS_STORE, UINT64_C(5) * WORKS_MS);
     e->dropped_seq = view->drop_upto;
     e->step = ERASER_RESTS;
     log_event(r->io->log, LOG_INFO, "dropped_data_erased", log_u64("seq", e->round.seq),
