@@ -82,7 +82,7 @@ def test_delete_spares_later_logs_and_topics(t):
     for name, lines in (("a", ["log delete a#999", "log create a#999"]),
                         ("b", ["topic create b --partitions 1000"])):
         run(c, f"topic create {name} --partitions 1000").ok()
-        run(c, f"log delete {name}").ok()
+        run(c, f"log delete {name}#0").ok()
         process = start(c, "delete", name)
         wait(lambda: not run(c, f"log list {name}#100").ok().json, 20, "a deletion", 0.001)
         process.send_signal(signal.SIGSTOP)
