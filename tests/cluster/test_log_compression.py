@@ -97,9 +97,11 @@ def test_a_copy_of_a_producers_batches_warns_of_its_size_or_is_compressed(t):
     becomes(lambda: listed(c, "records"), [20], 20, "the trim")
     log(c, f"create held --no-kv --retain-bytes {limit}").ok()
     c.cli("--log", "held", "consumer", "create", "c", "--hold").ok()
-    for name, warning in (("held", "copy exceeds"), *[("plain", "no size limit")] * 2):
-        text = log(c, f"copy {name} {source}").ok().text
-        check(warning in text and "copy with --compression" in text, text)
+    log(c, f"copy held {source}").fails("other offsets")
+    log(c, f"copy held {source} --inexact").fails("DATA_LOSS", "exceeds its size limit")
+    for _ in range(2):
+        text = log(c, f"copy plain {source}").ok().text
+        check("no size limit" in text and "copy with --compression" in text, text)
     log(c, f"copy plain {source} --compression zstd").fails("another compression")
     equal(log(c, f"copy small {source} --compression gzip").rc, 2, "the exit status")
     text = log(c, f"copy small {source} --compression zstd").ok().text
