@@ -1,6 +1,6 @@
 /* strays.h: how far each partition is known to have no stray tombstone. That is one whose key an
  * append would put in another partition. Gets learn that while they search, so that the next one
- * reads only what is new. It is in memory alone. Thread-safe. */
+ * reads only what is new. It is lost at a restart. Thread-safe. */
 #ifndef SERVER_TOPICS_STRAYS_H
 #define SERVER_TOPICS_STRAYS_H
 
