@@ -1,6 +1,7 @@
 /* strays.h: how far each partition is known to have no stray tombstone. That is one whose key an
  * append would put in another partition. Gets learn that while they search, so that the next one
- * reads only what is new. It is lost at a restart. Thread-safe. */
+ * reads only the newer records. A restart forgets these offsets. Any thread may call these
+ * functions. */
 #ifndef SERVER_TOPICS_STRAYS_H
 #define SERVER_TOPICS_STRAYS_H
 

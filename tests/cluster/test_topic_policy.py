@@ -247,3 +247,11 @@ def test_the_deleted_part_of_a_batch_enters_no_view_and_conditions_begin(t):
     equal(pairs(c, "a"), {"stays": "1", "lock": "me"}, "the view")
     trim(c, "a")
     equal(kept(c, "a"), [1, 2], "the kept records")
+
+
+def test_a_truncation_says_that_both_policies_keep_the_last_records(t):
+    c = kafka_cluster(t)
+    c.cli("topic", "create", "a", "--config", "cleanup.policy=compact,delete").ok()
+    seq = c.cli("--log", "a", "append", "k", "v").ok().json[0]["last_seq"]
+    text = c.cli("--log", "a", "truncate", "--upto", seq, "--yes").ok().text
+    check("still get the last record of each key" in text, text)

@@ -275,7 +275,7 @@ void cli_check_topic(struct cli *cli) {
     replog_status status = client_find_log(cli->client, cli->log, wait_ms, &log, NULL);
     cli->is_topic_known = cli->needs_no_leader ||
                           (status != REPLOG_UNAVAILABLE && status != REPLOG_DEADLINE_EXCEEDED);
-    if (log.topic[TOPIC_POLICY] == TOPIC_COMPACTS) cli_warn_of_compaction(cli);
+    if (topic_compacts(log.topic)) cli_warn_of_compaction(cli);
 }
 
 int cli_connect(struct cli *cli, const replog_client_options *options) {
