@@ -11,7 +11,7 @@
 #include "server/call/forward.h"
 #include "server/call/needs.h"
 #include "server/call/scope.h"
-#include "server/methods/live_reads.h"
+#include "server/methods/open_reads.h"
 #include "server/methods/read_beginning.h"
 #include "server/methods/services.h"
 
@@ -21,208 +21,16 @@ enum {
     SEARCHED_BYTES = 1 << 20,
     LARGE_BYTES = 1 << 20, /* a reply with large records; see send_chunk */
     /* If more streams read by themselves, they give up their buffers after each run. */
-    MAX_BUFFERED = 256,
-    MAX_PREFIX_BYTES = 256 << 20, /* of all streams together */
-    /* The send queues are checked after this time, or after replies of this size. */
-    CHECK_QUEUES_MS = 100,
-    CHECK_QUEUES_BYTES = READ_QUEUED_BYTES / 32,
-    ENDED_AT_ONCE = 64
+    MAX_BUFFERED = 256
 };
 
-enum run_state { PARKED, QUEUED, RUNNING, RUNNING_AGAIN };
 enum run_result { RUN_PARK, RUN_AGAIN };
-
-struct read {
-    enum user_kind kind; /* must be the first field; USER_OF_CALL */
-    struct task task;
-    struct server *s;
-    struct live_reader live;
-    struct cold_waiter waiter;
-    struct read *next, **at;                  /* in reads.all, under its lock */
-    struct buffer key_prefix;                 /* the bytes of ask.key_prefix */
-    char consumer[REPLOG_MAX_NAME_BYTES + 1]; /* empty: none */
-    bool is_repeated;                         /* both from server_find_awaited */
-    uint64_t awaited_seq;
-    bool repeats_search; /* for a time. The same position again would renew the client's timeout */
-
-    struct mutex lock; /* guards the fields up to `index_error` */
-    enum run_state state;
-    unsigned refs; /* one for the call, and one while a read index is requested */
-    bool closed, indexed;
-    uint64_t index_seq, index_leader;
-    replog_error index_error; /* not OK: the request for a read index failed */
-    struct consumer position; /* of the consumer; name empty: there is none */
-    uint64_t position_seq;    /* the commit seq as of which it was found */
-
-    /* from here on: only used by the worker that runs the task */
-    struct read_source source;
-    bool needs_index;
-    bool seeks_offset; /* it may send kept records, and then sets from_seq */
-    bool started, over;
-    bool has_place;     /* the client or a time has fixed its first seq */
-    bool may_lack_time; /* it seeks a time from the first block on, and data was truncated */
-    bool has_gap;       /* the position has passed seqs of other logs since the last block */
-    bool has_joined;    /* live_reads.h may have the stream */
-    uint64_t moved_ms;  /* time at which the last block was read */
-    struct buffer chunk;
-};
 
 /* A request for a read index; freed when it is answered. */
 struct index_request {
     struct replica_request request; /* must be the first field */
     struct read *read;
 };
-
-struct reads {
-    struct mutex lock; /* taken before the lock of a read */
-    struct read *all;
-    unsigned n;
-    size_t prefix_bytes;
-    struct live_logs *live;
-    atomic_uint max;             /* the option max_readers */
-    _Atomic uint64_t checked_ms; /* time of the last look at the send queues */
-    atomic_size_t added_bytes;   /* of the replies that have filled a queue since then */
-};
-
-replog_status reads_start(struct server *s, replog_error *err) {
-    s->reads = calloc(1, sizeof *s->reads);
-    if (s->reads) s->reads->live = live_new(s);
-    if (!s->reads || !s->reads->live) return error_no_memory(err, "the reads");
-    mutex_init(&s->reads->lock);
-    reads_set_limit(s);
-    return REPLOG_OK;
-}
-
-void reads_end(struct server *s) {
-    if (s->reads) live_free(s->reads->live);
-    free(s->reads);
-    s->reads = NULL;
-}
-
-void reads_set_limit(struct server *s) {
-    atomic_store(&s->reads->max, (unsigned)s->options.max_readers);
-}
-
-/* ---- Waking and parking */
-
-static void wake_locked(struct read *r) {
-    if (r->state == PARKED) {
-        r->state = QUEUED;
-        read_workers_push(replica_read_workers(r->s->replica, READ_BULK), &r->task);
-    } else if (r->state == RUNNING) {
-        r->state = RUNNING_AGAIN;
-    }
-}
-
-static void wake(struct read *r) {
-    mutex_lock(&r->lock);
-    wake_locked(r);
-    mutex_unlock(&r->lock);
-}
-
-static void handed_back(struct live_reader *reader) {
-    wake((struct read *)(void *)((char *)reader - offsetof(struct read, live)));
-}
-
-static void wake_waiter(struct cold_waiter *waiter) {
-    wake((struct read *)(void *)((char *)waiter - offsetof(struct read, waiter)));
-}
-
-void reads_log_changed(struct server *s, uint64_t id) {
-    if (s->reads) live_log_changed(s->reads->live, id);
-}
-
-void reads_wake(struct server *s) {
-    live_wake(s->reads->live);
-}
-
-/* If the replies that wait for all clients need too much memory, ends the call whose client has
- * read nothing for the longest time. Returns false if they do not. */
-static bool end_slowest(struct server *s) {
-    struct reads *all = s->reads;
-    uint64_t oldest_ms = UINT64_MAX, total_bytes = 0;
-    struct rpc_call *slowest = NULL;
-    mutex_lock(&all->lock);
-    for (const struct read *r = all->all; r; r = r->next) {
-        size_t queued_bytes = rpc_queued_bytes(r->live.out.call);
-        total_bytes += queued_bytes;
-        if (queued_bytes == 0 || r->live.out.sent_ms >= oldest_ms) continue;
-        oldest_ms = r->live.out.sent_ms;
-        slowest = r->live.out.call;
-    }
-    if (total_bytes <= READ_QUEUED_BYTES) slowest = NULL;
-    if (slowest) (void)rpc_call_ref(slowest);
-    mutex_unlock(&all->lock);
-    if (!slowest) return false;
-    log_limit(&s->log, "reader_memory", READ_QUEUED_BYTES, rpc_call_peer(slowest));
-    rpc_abort(
-        slowest, REPLOG_UNAVAILABLE,
-        "the client reads too slowly, and others need the memory; continue at another member");
-    rpc_call_unref(slowest);
-    return true;
-}
-
-/* A client that reads slowly, or not at all, can keep several MiB busy. more_bytes: of a reply that
- * has just filled its queue. */
-static void limit_queues(struct server *s, size_t more_bytes) {
-    struct reads *all = s->reads;
-    uint64_t now_ms = clock_mono_ms();
-    if (atomic_fetch_add(&all->added_bytes, more_bytes) + more_bytes < CHECK_QUEUES_BYTES &&
-        now_ms - atomic_load(&all->checked_ms) < CHECK_QUEUES_MS)
-        return;
-    atomic_store(&all->checked_ms, now_ms);
-    atomic_store(&all->added_bytes, 0);
-    for (int i = 0; i < ENDED_AT_ONCE && end_slowest(s); i++) continue;
-}
-
-static void wake_all(struct server *s, bool also_live) {
-    struct reads *all = s->reads;
-    mutex_lock(&all->lock);
-    for (struct read *r = all->all; r; r = r->next)
-        if (also_live || !r->live.group) wake(r);
-    mutex_unlock(&all->lock);
-}
-
-void reads_review(struct server *s) {
-    if (replica_lacks(s->replica, NEED_LOG) == AILMENT_BEHIND) wake_all(s, true);
-}
-
-void reads_idle(struct server *s) {
-    live_idle(s->reads->live);
-    if (stats_get(&s->stats.reads_open) == live_count(s->reads->live)) return;
-    wake_all(s, false);
-    limit_queues(s, 0);
-}
-
-void reads_wake_all(struct server *s) {
-    wake_all(s, true);
-}
-
-static void read_release(struct read *r) {
-    mutex_lock(&r->lock);
-    bool last = --r->refs == 0;
-    mutex_unlock(&r->lock);
-    if (!last) return;
-    rpc_call_unref(r->live.out.call);
-    buffer_free(&r->chunk);
-    buffer_free(&r->key_prefix);
-    mutex_destroy(&r->lock);
-    free(r);
-}
-
-static void leave(struct read *r) {
-    struct reads *all = r->s->reads;
-    mutex_lock(&all->lock);
-    *r->at = r->next;
-    if (r->next) r->next->at = r->at;
-    all->n--;
-    all->prefix_bytes -= r->key_prefix.size_bytes;
-    mutex_unlock(&all->lock);
-    atomic_fetch_sub(&r->s->stats.reads_open, 1);
-    cold_cache_forget(replica_cold_cache(r->s->replica), &r->waiter);
-    live_forget(&r->live);
-    read_source_close(&r->source);
-}
 
 /* ---- One run */
 
@@ -493,7 +301,7 @@ static bool send_chunk(struct read *r, size_t share_bytes) {
     if (is_large) buffer_free(&r->chunk);
     if (is_large && !has_room)
         read_source_close(&r->source); /* it has a buffer of that size, too */
-    if (!has_room) limit_queues(r->s, size_bytes);
+    if (!has_room) reads_limit_queues(r->s, size_bytes);
     return has_room;
 }
 
@@ -595,7 +403,7 @@ static enum run_result run_once(struct read *r, bool indexed) {
         return finish(r, err.status, cause_of_error(&err), err.text);
     if (read_outlet_is_full(&r->live.out)) {
         if (clock_mono_ms() - r->moved_ms >= READ_IDLE_MS) drop_buffers(r);
-        limit_queues(s, 0);
+        reads_limit_queues(s, 0);
         return RUN_PARK;
     }
     if (!needs_require(s, o->call, read_own_need(&o->ask))) return give_up(r);
@@ -619,7 +427,7 @@ static void read_run(struct task *task) {
     bool closed = r->closed, indexed = r->indexed;
     mutex_unlock(&r->lock);
     if (closed) {
-        leave(r);
+        reads_remove(r);
         read_release(r);
         return;
     }
@@ -654,7 +462,7 @@ static void index_done(struct replica_request *request, const struct replica_rep
         r->index_leader = reply->error.leader;
         replica_reply_copy_error(reply, &r->index_error);
     }
-    if (!r->closed) wake_locked(r);
+    if (!r->closed) read_wake_locked(r);
     mutex_unlock(&r->lock);
     read_release(r);
 }
@@ -693,7 +501,6 @@ static struct read *read_new(struct server *s, struct rpc_call *call,
     if (!r) return NULL;
     r->kind = USER_OF_CALL;
     r->task.run = read_run;
-    r->live.handed_back = handed_back;
     r->s = r->live.out.s = s;
     r->live.out.ask = *ask;
     r->live.out.ask.takes_large = server_takes_large(call);
@@ -712,48 +519,17 @@ static struct read *read_new(struct server *s, struct rpc_call *call,
         memcpy(r->consumer, ask->consumer.data, ask->consumer.size_bytes);
     r->source.replica = s->replica;
     r->source.waiter = &r->waiter;
-    r->waiter.wake = wake_waiter;
     if (ask->log.size_bytes) memcpy(r->source.log.name, ask->log.data, ask->log.size_bytes);
     r->live.out.ask.log = slice_of_text(r->source.log.name);
     mutex_init(&r->lock);
-    struct reads *all = s->reads;
-    mutex_lock(&all->lock);
-    bool fits = all->n < atomic_load(&all->max) && !r->key_prefix.failed &&
-                all->prefix_bytes + r->key_prefix.size_bytes <= MAX_PREFIX_BYTES;
-    if (fits) {
-        r->live.out.call = rpc_call_ref(call);
-        r->next = all->all;
-        r->at = &all->all;
-        if (r->next) r->next->at = &r->next;
-        all->all = r;
-        all->prefix_bytes += r->key_prefix.size_bytes;
-        all->n++;
-    }
-    mutex_unlock(&all->lock);
-    if (!fits) {
+    if (!reads_add(r, call)) {
         mutex_destroy(&r->lock);
         buffer_free(&r->key_prefix);
         free(r);
         return NULL;
     }
-    stats_add(&s->stats.reads_open, 1);
     rpc_call_set_user(call, r);
     return r;
-}
-
-/* Rejects a read for which read_new had no room. */
-static void refuse_read(struct server *s, struct rpc_call *call) {
-    unsigned max = atomic_load(&s->reads->max);
-    struct cause cause = {0};
-    char text[120] = "no memory for another reader and its key prefix; try another member";
-    stats_add(&s->stats.requests_refused, 1);
-    if (stats_get(&s->stats.reads_open) >= max) {
-        (void)snprintf(text, sizeof text,
-                       "too many readers: limit %u (max_readers); try another member", max);
-        cause = (struct cause){REPLOG_CAUSE_TOO_MANY_READERS, max};
-        log_limit(&s->log, "max_readers", max, rpc_call_peer(call));
-    }
-    rpc_finish_caused(call, REPLOG_RESOURCE_EXHAUSTED, cause, text);
 }
 
 static void read_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
@@ -773,12 +549,12 @@ static void read_message(struct rpc_call *call, const uint8_t *bytes, size_t siz
         return;
     struct read *r = read_new(s, call, &ask, asks);
     if (!r) {
-        refuse_read(s, call);
+        reads_refuse_call(s, call);
         return;
     }
     stats_add(&s->stats.requests, 1);
     if (r->indexed) {
-        wake(r);
+        read_wake(r);
     } else {
         ask_index(r);
     }
@@ -794,7 +570,7 @@ static void read_writable(struct rpc_call *call) {
     struct read *r = read_of(call);
     if (!r) return;
     r->live.out.n_writable++;
-    wake(r);
+    read_wake(r);
 }
 
 static void read_closed(struct rpc_call *call, replog_status status, const char *text) {
@@ -804,7 +580,7 @@ static void read_closed(struct rpc_call *call, replog_status status, const char 
     if (!r) return;
     mutex_lock(&r->lock);
     r->closed = true;
-    wake_locked(r); /* the last run frees the read */
+    read_wake_locked(r); /* the last run frees the read */
     mutex_unlock(&r->lock);
 }
 
