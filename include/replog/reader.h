@@ -68,6 +68,7 @@ typedef struct replog_read_options {
      * if that record was dropped, or if the offset is above that of the next record. */
     bool has_from_offset;
     uint64_t from_offset;
+    bool omits_kept; /* omits the kept records of a compacted partition (see records.h) */
 } replog_read_options;
 
 typedef struct replog_entry {

@@ -122,15 +122,16 @@ replog_status replog_producer_delete_with(replog_producer *producer, const void 
  * The offset of a PUT or DELETE is the number of such records that its log has ever had before it.
  * Markers and the default log have no offsets. replog_read_options can begin at one. */
 
-/* Makes a new reader also return the kept records of a compacted partition: the last record of
- * each key before its first seq. Call it before replog_reader_next. It changes nothing in another
- * named log. Kept records have the seq 0, and each ends a batch. One with an event time may have
- * the time_us 0. After them, the position has the next_seq 0, so save the offset instead.
- * INVALID_ARGUMENT: the reader is of the default log, has begun, or has from_seq, since_us,
- * from_end, consumer, to_seq or markers. */
+/* A reader also returns the kept records of a compacted partition: the last record of each key
+ * before its first seq. They have the seq 0, and each ends a batch. One with an event time may have
+ * the time_us 0. They do not move the position. A read with to_seq or markers fails with
+ * OUT_OF_RANGE where it would need them, unless it has the option omits_kept.
+ *
+ * This function demands them of a new reader, before replog_reader_next. INVALID_ARGUMENT: the
+ * reader is of the default log, has begun, or has consumer, to_seq, markers or omits_kept. */
 replog_status replog_reader_include_kept(replog_reader *reader, replog_error *err);
-/* Returns a warning after replog_reader_next has returned a record or NOT_FOUND. Not 0: the reader
- * has begun where a compacted partition begins, and omits the kept records before this offset. */
+/* Is valid after replog_reader_next has returned a record or NOT_FOUND. Not 0: the reader has a
+ * consumer or omits_kept, has begun at the first seq, and omits kept records before this offset. */
 uint64_t replog_reader_omitted_before_offset(const replog_reader *reader);
 /* Returns the offset of the record that replog_reader_next has just returned, or false. */
 bool replog_reader_offset(const replog_reader *reader, uint64_t *offset);

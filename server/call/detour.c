@@ -47,7 +47,7 @@ struct slice detour_request(const struct call_context *p, struct buffer *room) {
     if (p->detour.next_seq) {
         ask.from_seq = p->detour.next_seq;
         ask.since_us = 0;
-        ask.from_end = ask.has_from_offset = false;
+        ask.from_end = ask.has_from_offset = ask.kept = false;
         ask.consumer = (struct slice){0};
     }
     read_encode_request(room, &ask);

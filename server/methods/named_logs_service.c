@@ -8,6 +8,7 @@
 #include "record/given.h"
 #include "record/topic_names.h"
 #include "replica/log_figures.h"
+#include "replica/read_source.h"
 #include "server/call/access.h"
 #include "server/call/names.h"
 #include "server/call/unary.h"
@@ -242,9 +243,15 @@ static void measure_holds(struct replica *r, struct listed *logs, size_t n) {
     }
 }
 
-/* Adds the size of the keys, the lateness of the timers, and the lag. */
+/* Adds the size of the keys, the lateness of the timers, and the lag. Moves first_seq past deleted
+ * records; if that fails, the list still works, and a read from there fails. */
 static replog_status measure(struct replica *r, struct listed *l, replog_error *err) {
     const struct log_state *log = &l->log;
+    struct log_start start;
+    if (log_state_hides(log) && !read_source_find_start(r, log->name, log->id, &start, err)) {
+        l->info.first_seq = start.seq;
+        l->info.records = log->end.records - min_u64(start.offset, log->end.records);
+    }
     if (log_state_may_have_keys(log)) l->info.key_bytes = replica_key_bytes(r, log->id);
     replog_status status = log_figures_late_ms(r, log, l->time_us, &l->timers.late_ms, err);
     if (status != REPLOG_OK) return status;

@@ -32,7 +32,9 @@ struct read {
     /* from here on: only used by the worker that runs the task */
     struct read_source source;
     bool needs_index;
-    bool seeks_offset; /* it may send kept records, and then sets from_seq */
+    bool seeks_offset;       /* it may send kept records, and then sets from_seq */
+    bool checks_kept;        /* it must not begin at its first block if kept records belong to it */
+    uint64_t checked_offset; /* the earlier kept records are too old for since_us */
     bool started, over;
     bool has_place;     /* the client or a time has fixed its first seq */
     bool may_lack_time; /* it seeks a time from the first block on, and data was truncated */

@@ -5,6 +5,7 @@
 #include "base/error.h"
 #include "server/call/calls.h"
 #include "server/methods/services.h"
+#include "state/compaction/compaction.h"
 
 bool read_needs_index(const struct server *s, const struct read_request *ask) {
     if (ask->local) return false;
@@ -46,6 +47,37 @@ replog_status read_check_large(const struct read_outlet *o, const struct source_
                : REPLOG_OK;
 }
 
+/* Returns the time of a kept record, which has lost that of its append if it has an event time. */
+static uint64_t time_us_of(const struct source_block *b) {
+    replog_record r = {0};
+    (void)block_read_record(b->bytes + BLOCK_HEADER_BYTES, &r);
+    int64_t event_ms = block_extras_of(&r).time_ms;
+    if (b->header.timestamp_us || event_ms < 0) return b->header.timestamp_us;
+    return min_u64((uint64_t)event_ms, UINT64_MAX / 1000) * 1000;
+}
+
+replog_status read_find_kept_time(struct read_source *source, uint64_t since_us,
+                                  size_t search_bytes, uint64_t *offset, bool *is_found,
+                                  replog_error *err) {
+    struct source_block b = {0};
+    struct store *store;
+    uint64_t since_ms = since_us / 1000;
+    replog_status status = replica_find_store(source->replica, &store, err);
+    if (!status)
+        status = compaction_skip_earlier(store, &source->log, (int64_t)since_ms, offset, err);
+    if (!status) status = read_source_open_kept(source, *offset, err);
+    for (size_t bytes = 0; !status && !*is_found && bytes < search_bytes &&
+                           !(status = read_source_next_kept(source, &b, err)) && !b.is_end;
+         bytes += b.header.length) {
+        if (b.offset < *offset) continue;
+        *is_found = time_us_of(&b) / 1000 >= since_ms;
+        *offset = b.offset + !*is_found;
+    }
+    if (b.is_end) *offset = max_u64(*offset, source->kept.end_offset);
+    read_source_pause(source);
+    return status;
+}
+
 replog_status read_gather_kept(struct read_source *source, struct read_outlet *o,
                                size_t share_bytes, size_t search_bytes, struct buffer *chunk,
                                replog_error *err) {
@@ -53,11 +85,10 @@ replog_status read_gather_kept(struct read_source *source, struct read_outlet *o
     struct source_block b = {0};
     size_t searched_bytes = 0;
     uint64_t start_offset = log_state_start_offset(&source->log);
-    if (*offset && *offset < start_offset && source->log.topic[TOPIC_POLICY] != TOPIC_COMPACTS)
+    if (*offset < start_offset)
         return error_caused(err, REPLOG_OUT_OF_RANGE, REPLOG_CAUSE_TRUNCATED,
                             "offset %" PRIu64 " lies below the first offset of the log, %" PRIu64,
                             *offset, start_offset);
-    *offset = max_u64(*offset, start_offset);
     replog_status status = read_source_open_kept(source, *offset, err);
     while (!status && chunk->size_bytes < share_bytes && searched_bytes < search_bytes &&
            !(status = read_source_next_kept(source, &b, err)) && !b.is_end) {

@@ -21,6 +21,11 @@ replog_status read_check_consumer(const char *name, const struct consumer *posit
 replog_status read_gather_kept(struct read_source *source, struct read_outlet *o,
                                size_t share_bytes, size_t search_bytes, struct buffer *chunk,
                                replog_error *err);
+/* Moves *offset towards the first kept record of that millisecond or later, and sets *is_found at
+ * it. Reads about search_bytes. Otherwise like read_gather_kept. */
+replog_status read_find_kept_time(struct read_source *source, uint64_t since_us,
+                                  size_t search_bytes, uint64_t *offset, bool *is_found,
+                                  replog_error *err);
 /* Fails if the read would get a value from the block that its caller cannot take. */
 replog_status read_check_large(const struct read_outlet *o, const struct source_block *b,
                                replog_error *err);

@@ -52,7 +52,7 @@ static enum run_result out_of_range(struct read *r, struct cause cause, const ch
 
 /* Has the first reply report the kept records, for a read that begins where the blocks begin. */
 static void note_omitted(struct read *r) {
-    if (topic_has_kept(r->source.log.topic))
+    if (log_state_has_kept(&r->source.log))
         r->live.out.kept_note.omitted_before_offset = r->source.log.dropped.records;
 }
 
@@ -70,22 +70,66 @@ static replog_status find_begin(struct read *r, uint64_t index, replog_error *er
     if (r->consumer[0] || seq) return REPLOG_OK;
     o->next_seq = bounds.first_seq;
     if (o->ask.from_end) o->next_seq = log_state_cap_seq(log, max_u64(index, log->id)) + 1;
-    if (!o->ask.since_us && !o->ask.from_end) note_omitted(r);
-    if (!o->ask.since_us) return REPLOG_OK;
-    replog_status status = read_source_find_time(&r->source, o->ask.since_us, &o->next_seq, err);
-    r->may_lack_time = o->next_seq == bounds.first_seq && bounds.lost_seq > log->id;
-    return status;
+    if (o->ask.from_end) return REPLOG_OK;
+    replog_status status =
+        o->ask.since_us ? read_source_find_time(&r->source, o->ask.since_us, &o->next_seq, err)
+                        : REPLOG_OK;
+    bool is_first = o->next_seq == bounds.first_seq;
+    r->may_lack_time = o->ask.since_us && is_first && bounds.lost_seq > log->id;
+    r->checks_kept = is_first && log_state_has_kept(log) && !o->ask.omits_kept;
+    if (!o->ask.since_us) note_omitted(r);
+    return status ? status : read_source_near_start(&r->source, &o->next_seq, err);
+}
+
+/* Ends a read that would omit the kept records from that offset on. Our clients continue there. */
+static enum run_result refer_to_kept(struct read *r, uint64_t offset) {
+    char text[400];
+    (void)snprintf(
+        text, sizeof text,
+        "log %s is compacted, and this read would omit its kept records: read from offset %" PRIu64
+        " with the option kept, or begin at seq %" PRIu64,
+        r->source.log.name, offset, r->source.log.first_seq);
+    return finish(r, REPLOG_OUT_OF_RANGE, (struct cause){REPLOG_CAUSE_TRUNCATED, offset + 1}, text);
+}
+
+/* Lets a read go on only if no kept record belongs to it. */
+static enum run_result check_kept(struct read *r) {
+    const struct log_state *log = &r->source.log;
+    uint64_t since_us = r->live.out.ask.since_us;
+    bool is_found = !since_us;
+    replog_error err;
+    replog_status status = read_source_begin(&r->source, log->id, &err);
+    r->checked_offset = max_u64(r->checked_offset, log_state_start_offset(log));
+    if (!status && since_us && read_source_is_kept(&r->source, r->checked_offset))
+        status = read_find_kept_time(&r->source, since_us, SEARCHED_BYTES, &r->checked_offset,
+                                     &is_found, &err);
+    if (status && status != REPLOG_ABORTED)
+        return finish(r, status, cause_of_error(&err), err.text);
+    if (is_found) return refer_to_kept(r, r->checked_offset);
+    r->checks_kept = read_source_is_kept(&r->source, r->checked_offset);
+    r->may_lack_time &= log_state_start_offset(log) > 0;
+    return RUN_AGAIN;
 }
 
 static enum run_result below_log(struct read *r, const char *what) {
     const struct log_state *log = &r->source.log;
-    uint64_t seq = r->live.out.next_seq;
-    if (r->live.out.ask.kept && topic_has_kept(log->topic))
+    const struct read_request *ask = &r->live.out.ask;
+    uint64_t seq = r->live.out.next_seq, offset;
+    replog_error err;
+    if (ask->kept && topic_has_kept(log->topic))
         return finish(r, REPLOG_UNAVAILABLE, CAUSE(NONE),
                       "a compaction has passed this read: continue at its next offset");
     if (seq > 1 && seq <= log->id)
         return out_of_range(r, CAUSE(NONE), what, seq, "before the creation of this log at seq",
                             log->id);
+    if (log_state_has_kept(log) && !ask->omits_kept && !r->consumer[0]) {
+        replog_status status = read_source_find_kept(&r->source, seq, &offset, &err);
+        if (status == REPLOG_OK) return refer_to_kept(r, offset);
+        if (status != REPLOG_NOT_FOUND) return finish(r, status, cause_of_error(&err), err.text);
+    }
+    if (log_state_hides(log))
+        return out_of_range(r, CAUSE(TRUNCATED), what, seq,
+                            "among the deleted records before offset", log_state_start_offset(log));
     return out_of_range(r, CAUSE(TRUNCATED), what, seq, "below the first seq of the log,",
                         r->source.bounds.first_seq);
 }
@@ -153,10 +197,12 @@ static enum run_result find_offset(struct read *r, size_t share_bytes) {
         return RUN_PARK;
     }
     ask->log_id = r->source.log.id;
+    if (!ask->has_from_offset) ask->from_offset = log_state_start_offset(&r->source.log);
     if (status == REPLOG_OK && ask->kept && read_source_is_kept(&r->source, ask->from_offset))
         return send_kept(r, share_bytes);
-    r->live.out.kept_note.is_not_compacted = ask->kept && !topic_has_kept(r->source.log.topic);
-    ask->has_from_offset |= topic_has_kept(r->source.log.topic);
+    r->live.out.kept_note.is_not_compacted |= ask->kept && !topic_has_kept(r->source.log.topic);
+    ask->kept &= topic_has_kept(r->source.log.topic);
+    ask->has_from_offset |= ask->kept;
     if (status == REPLOG_OK && ask->has_from_offset)
         status = read_source_find_offset(&r->source, ask->from_offset, &ask->from_seq, &err);
     if (status == REPLOG_ABORTED) return RUN_AGAIN;
@@ -228,9 +274,24 @@ static void pass_gap(struct read *r, uint64_t last_seq) {
 static void warn_of_truncation(struct read *r, uint64_t first_us) {
     if (r->may_lack_time && first_us >= r->live.out.ask.since_us) {
         read_encode_start(&r->chunk, 0, first_us, 0);
-        note_omitted(r);
+        if (r->live.out.ask.omits_kept) note_omitted(r);
     }
     r->may_lack_time = false;
+}
+
+/* Moves a read from the beginning past the deleted records of a block. OUT_OF_RANGE: its position
+ * needs them. */
+static replog_status pass_deleted(struct read *r, struct source_block *b) {
+    struct read_outlet *o = &r->live.out;
+    uint64_t shown_seq = read_source_shown_seq(&r->source, b);
+    if (shown_seq <= o->next_seq || r->position.holds || b->header.first_seq > o->to_seq ||
+        b->header.timestamp_us < o->ask.since_us)
+        return REPLOG_OK;
+    if (r->has_place || o->sent_seq || r->chunk.size_bytes) return REPLOG_OUT_OF_RANGE;
+    r->may_lack_time = o->ask.since_us;
+    pass_gap(r, shown_seq - 1);
+    if (shown_seq > block_data_seq(&b->header)) b->bytes = NULL;
+    return REPLOG_OK;
 }
 
 static void add_block(struct read *r, const struct source_block *b, struct read_pass *pass) {
@@ -274,6 +335,7 @@ static replog_status gather(struct read *r, uint64_t readable, struct read_pass 
             b = (struct source_block){.last_seq = readable, .is_end = true};
             read_source_pause(&r->source);
         }
+        if (b.bytes && (st = pass_deleted(r, &b))) break;
         if (b.bytes && (st = read_check_large(o, &b, err))) break;
         if (b.bytes)
             add_block(r, &b, pass);
@@ -411,6 +473,7 @@ static enum run_result run_once(struct read *r, bool indexed) {
     uint64_t n_own = n_all > n_live ? n_all - n_live : 1;
     if (r->seeks_offset) return find_offset(r, read_outlet_share(n_own));
     if (!r->started && !start(r)) return RUN_PARK;
+    if (r->checks_kept) return check_kept(r);
     enum run_result result = send_more(r, read_outlet_share(n_own));
     read_source_pause(&r->source);
     if (n_own > MAX_BUFFERED) drop_buffers(r);

@@ -41,13 +41,17 @@
 #define CAUSE_TXN_REFUSED ((replog_cause)117)
 #define CAUSE_TXN_OPEN    ((replog_cause)118)
 
+/* A cause of UNAVAILABLE that stays in the process. Placing a consumer needs the struct log_start
+ * of its log: */
+#define CAUSE_START_UNKNOWN ((replog_cause)119)
+
 static inline bool cause_is_hole(replog_cause cause) {
     return cause == CAUSE_RUN_DAMAGED || cause == CAUSE_BLOCKS_LOST;
 }
 
 struct cause {
     replog_cause code;
-    uint64_t number; /* a limit, the expected sequence, or a cluster id; 0: none */
+    uint64_t number; /* such as a limit, the expected sequence, or a cluster id; 0: none */
 };
 
 /* A public cause without a number, such as CAUSE(NO_LOG). */

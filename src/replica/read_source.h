@@ -66,6 +66,14 @@ replog_status read_source_find_time(struct read_source *s, uint64_t since_us, ui
  * Above it, the error is only certain if the store has reached a read index. */
 replog_status read_source_find_offset(struct read_source *s, uint64_t offset, uint64_t *seq,
                                       replog_error *err);
+/* Does the same for the very seq of a record in the blocks, also of a deleted one. */
+replog_status read_source_find_record(struct read_source *s, uint64_t offset, uint64_t *seq,
+                                      replog_error *err);
+/* Raises *seq to the block, or the piece in the archive, that has the last deleted record. */
+replog_status read_source_near_start(struct read_source *s, uint64_t *seq, replog_error *err);
+/* Finds the start of a named log in this member's store. id 0: any. Needs no source. */
+replog_status read_source_find_start(struct replica *r, const char *name, uint64_t id,
+                                     struct log_start *start, replog_error *err);
 
 /* Returns the seq up to which this member can read the log now. Does not wait for the disk. */
 uint64_t read_source_last_seq(const struct read_source *s);
@@ -90,6 +98,14 @@ struct source_block {
  *   ABORTED       call it again */
 replog_status read_source_next(struct read_source *s, uint64_t seq, uint64_t readable_seq,
                                struct source_block *block, replog_error *err);
+/* Returns the seq after the records of that block which lie before the start offset; 0: none does.
+ * The source returns such records, because a hold from before their deletion may need them. */
+static inline uint64_t read_source_shown_seq(const struct read_source *s,
+                                             const struct source_block *b) {
+    uint64_t offset = s->log.topic[TOPIC_START_OFFSET];
+    if (!b->bytes || b->offset >= offset) return 0;
+    return b->header.first_seq + min_u64(offset - b->offset, block_data_count(&b->header));
+}
 /* Makes the records of that block readable, if it is packed. */
 replog_status read_source_unpack(struct read_source *s, struct source_block *block,
                                  replog_error *err);
@@ -100,6 +116,9 @@ replog_status read_source_unpack(struct read_source *s, struct source_block *blo
 static inline bool read_source_is_kept(const struct read_source *s, uint64_t offset) {
     return topic_has_kept(s->log.topic) && offset < s->log.dropped.records;
 }
+/* Finds the offset at which a position before the first block continues, as kept_search does. */
+replog_status read_source_find_kept(struct read_source *s, uint64_t seq, uint64_t *offset,
+                                    replog_error *err);
 /* Begins to read at such an offset, in a snapshot of the store. ABORTED: look again. */
 replog_status read_source_open_kept(struct read_source *s, uint64_t offset, replog_error *err);
 /* Returns the next kept record as a block without a seq. The first ones may precede the offset.

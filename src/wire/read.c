@@ -27,7 +27,8 @@ void read_encode_request(struct buffer *out, const struct read_request *request)
     pb_put_varint(out, PB_READ_REQUEST_FROM_END, request->from_end);
     if (request->has_from_offset)
         pb_put_present(out, PB_READ_REQUEST_FROM_OFFSET, request->from_offset);
-    pb_put_varint(out, PB_READ_REQUEST_KEPT, request->kept);
+    if (request->kept || request->omits_kept)
+        pb_put_present(out, PB_READ_REQUEST_KEPT, request->kept);
     pb_put_varint(out, PB_READ_REQUEST_LOG_ID, request->log_id);
     pb_put_varint(out, PB_READ_REQUEST_CLUSTER_ID, request->cluster_id);
     request_encode_log(out, request->log);
@@ -53,6 +54,7 @@ static bool take_request_field(const struct pb_field *f, struct read_request *re
         request->has_from_offset = true;
         return pb_get_u64(f, &request->from_offset);
     case PB_READ_REQUEST_KEPT:
+        request->omits_kept = f->value == 0;
         return pb_get_bool(f, &request->kept);
     case PB_READ_REQUEST_LOG_ID:
         return pb_get_u64(f, &request->log_id);

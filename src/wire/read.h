@@ -11,8 +11,9 @@
 struct read_request {
     uint64_t from_seq, to_seq; /* from_seq 0: the first record; to_seq 0: the last committed
                                   record */
-    bool follow, markers, local, kept;
-    uint64_t since_us; /* 0: no limit */
+    bool follow, markers, local;
+    bool kept, omits_kept; /* the field `kept` is true; it is present and false */
+    uint64_t since_us;     /* 0: no limit */
     bool from_end, has_from_offset;
     bool takes_large; /* from the metadata of the call; not encoded */
     uint64_t from_offset;

@@ -1,10 +1,9 @@
 """Describes the reads of a compacted partition in each client library. See test_conformance.py."""
 
-import pathlib
 from collections.abc import Callable
 
 from client_driver import Driver, for_each_language
-from harness import Test, becomes, check, equal, wait
+from harness import Test, becomes, equal, wait
 from kafka_clusters import connect as connect_kafka
 from kafka_clusters import kafka_cluster
 from record_options import HOUR_MS, Extras, appended, extras_of, item, offsets, put, read
@@ -16,7 +15,7 @@ def compact(c, client: Driver, wanted: list[tuple[bytes, int]]) -> None:
     """Has the compaction pass all records of the log "a", until the wanted ones are left."""
     equal(connect_kafka(c).set("a", max_compaction_lag_ms=1), 0, "starting the compaction")
     becomes(lambda: c.cli("log", "list", "a").ok().json[0]["records"], 0, 20, "the trim")
-    becomes(lambda: offsets(read(client, kept=1)), wanted, 20, "the kept records")
+    becomes(lambda: offsets(read(client)), wanted, 20, "the kept records")
     equal(connect_kafka(c).set("a", max_compaction_lag_ms=HOUR_MS), 0, "ending the compaction")
 
 
@@ -27,35 +26,58 @@ def on_topic(client: Driver) -> Driver:
 
 
 @for_each_language
-def a_reader_gets_the_kept_records_or_learns_that_it_omits_them(t: Test, connect: Connect) -> None:
+def a_reader_gets_the_kept_records_unless_it_omits_them(t: Test, connect: Connect) -> None:
     connect_kafka(c := kafka_cluster(t)).create("a", cleanup_policy="compact")
     client, headers = on_topic(connect(c.endpoints)), ((b"h", b"1"),)
     appended(client, put(b"x", b"old"), put(b"y"), put(b"x", b"new", headers, time=7, ttl=HOUR_MS),
              item("delete", b"y"))
-    equal((len(read(client)), client.value("omitted")), (4, (0,)), "a read before the compaction")
+    equal(len(read(client, count=3)), 3, "a read before the compaction")
+    cluster, position = client.value("position")
     compact(c, client, [(b"x", 2), (b"y", 3)])
     seq = appended(client, put(b"z"))
-    equal([(*row[:5], extras_of(row[5:])) for row in read(client, kept=1)],
-          [(0, "put", b"x", b"new", 1, Extras(2, headers, 7, HOUR_MS)),
-           (0, "delete", b"y", b"", 1, Extras(3)), (seq, "put", b"z", b"v", 1, Extras(4))],
-          "all records")
-    equal(client.value("omitted"), (0,), "the omission with the option")
-    equal(offsets(read(client, kept=1, offset=3)), [(b"y", 3), (b"z", 4)], "a read from an offset")
-    equal(offsets(read(client, kept=1, prefix=b"y")), [(b"y", 3)], "a read with a prefix")
-    equal(offsets(read(client, kept=1, count=1)), [(b"x", 2)], "a read with a count")
-    equal(client.value("position")[1], 0, "the position among kept records")
+    for options in {}, {"kept": 1}, {"since": 1}, {"from": 1}:
+        equal([(*row[:5], extras_of(row[5:])) for row in read(client, **options)],
+              [(0, "put", b"x", b"new", 1, Extras(2, headers, 7, HOUR_MS)),
+               (0, "delete", b"y", b"", 1, Extras(3)), (seq, "put", b"z", b"v", 1, Extras(4))],
+              f"all records with {options}")
+        equal(client.value("omitted"), (0,), "the omission")
+    later, saved = [(b"y", 3), (b"z", 4)], {"cluster": cluster, "from": position}
+    for options in {"offset": 3}, {"since": 8000}, saved:
+        equal(offsets(read(client, **options)), later, f"a read with {options}")
+    equal(offsets(read(client, prefix=b"y")), [(b"y", 3)], "a read with a prefix")
+    for options, wanted in ({}, 0), (saved, position):
+        equal(len(read(client, count=1, **options)), 1, "a read with a count")
+        equal(client.value("position")[1], wanted, "the position among kept records")
 
-    client.call("create-consumer", "c", 0)
-    for options, omitted in ({}, 4), ({"since": 1}, 4), ({"consumer": "c"}, 4), ({"offset": 4}, 0):
+    equal(client.status("create-consumer", "c", 0), "FAILED_PRECONDITION", "a new consumer")
+    c.cli("--log", "a", "consumer", "create", "c", "--from", seq).ok()
+    for options in {"kept": 0}, {"kept": 0, "since": 1}, {"consumer": "c"}:
         equal(offsets(read(client, **options)), [(b"z", 4)], f"a read with {options}")
-        equal(client.value("omitted"), (omitted,), f"the omission with {options}")
-    for option in "from=5", "since=1", "consumer=c":
-        equal(client.status("open", "kept=1", option), "INVALID_ARGUMENT", f"kept with {option}")
+        equal(client.value("omitted"), (4,), f"the omission with {options}")
+    client.call("open", kept=0, **saved)
+    equal(client.status("next", 1), "OUT_OF_RANGE", "an old position without kept records")
+    equal(client.status("open", "kept=1", "consumer=c"), "INVALID_ARGUMENT", "kept with a consumer")
     client.call("use", "-")
     equal(client.status("open", "kept=1"), "INVALID_ARGUMENT", "kept in the default log")
     client.close()
-    warned = "to get them" in pathlib.Path(t.dir, "driver.err").read_text()
-    check(warned or client.language == "c", "the library has not warned of the omission")
+
+
+@for_each_language
+def a_compaction_passes_a_reader_that_began_at_a_seq(t: Test, connect: Connect) -> None:
+    connect_kafka(c := kafka_cluster(t)).create("a", cleanup_policy="compact")
+    client, writer = on_topic(connect(c.endpoints)), on_topic(connect(c.endpoints))
+    seq = appended(writer, put(b"x"))
+    appended(writer, item("delete", b"gone"))
+    client.call("open", **{"from": seq}, follow=1)
+    equal(offsets(client.rows("next", 2)), [(b"x", 0), (b"gone", 1)], "the first records")
+    c[1].kill()
+    c.start().ready()
+    appended(writer, put(b"x"), put(b"z"))
+    compact(c, writer, [(b"gone", 1), (b"x", 2), (b"z", 3)])
+    appended(writer, put(b"last"))
+    equal(offsets(client.rows("next", 3)), [(b"x", 2), (b"z", 3), (b"last", 4)], "the later ones")
+    client.close()
+    writer.close()
 
 
 @for_each_language
@@ -63,7 +85,7 @@ def a_reader_continues_among_the_kept_records(t: Test, connect: Connect) -> None
     connect_kafka(c := kafka_cluster(t)).create("a", cleanup_policy="compact")
     client, writer = on_topic(connect(c.endpoints)), on_topic(connect(c.endpoints))
     appended(writer, put(b"x"), put(b"y"))
-    client.call("open", kept=1, follow=1)
+    client.call("open", follow=1)
     equal(offsets(client.rows("next", 2)), [(b"x", 0), (b"y", 1)], "the first records")
     c[1].kill()
     c.start().ready()
@@ -86,7 +108,7 @@ def kept_does_not_change_where_a_reader_of_another_log_continues(t: Test, connec
     client, writer = on_topic(connect(c.endpoints)), on_topic(connect(c.endpoints))
     appended(writer, put(b"x"), put(b"other"), put(b"other"))
     seq = appended(writer, put(b"other"))
-    client.call("open", kept=1, follow=1, prefix=b"x")
+    client.call("open", follow=1, prefix=b"x")
     equal(offsets(client.rows("next", 1)), [(b"x", 0)], "the first record")
 
     def next_seq() -> int:

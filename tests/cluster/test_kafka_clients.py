@@ -185,7 +185,7 @@ def test_clients_report_what_is_refused(t):
     one_batch = {"message_max_bytes": 20_000_000, "batch_size": 9_000_000, "linger_ms": 60_000,
                  "batch_num_messages": 300_000, "queue_buffering_max_messages": 300_000}
     for what, records in (("a large key", [Record(random.randbytes(100_000), b"v")]),
-                          ("a value that expands", [Record(None, bytes(5_000_000))]),
+                          ("a value that expands", [Record(None, bytes(11_000_000))]),
                           ("many records", [Record(None, b"")] * 270_000)):
         equal(reference.refusal(lambda r=records: reference.write("a", r, "zstd", **one_batch)),
               "MSG_SIZE_TOO_LARGE", what)

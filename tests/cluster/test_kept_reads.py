@@ -25,15 +25,17 @@ def test_a_read_with_the_option_equals_that_of_kcat(t):
     p.write("a", "k=open")
 
     def records():
-        got = c.cli("--log", "a", "read", "--kept").ok()
-        equal(got.err, b"", "the warnings with the option")
+        got = c.cli("--log", "a", "read").ok()
+        equal(got.err, b"", "the warnings")
         return [(r["offset"], r["key"], r.get("value")) for r in got.json]
 
     becomes(records, [(2, "k", "good"), (5, "gone", None), (6, "z", "last")], 20, "the records")
     equal(consumed(c, "a", "-f", "%o ").split(), ["2", "5", "6"], "the offsets of kcat")
     for options in [], ["--node"]:
-        plain = c.cli("--log", "a", "read", *options).ok()
-        equal((plain.json, plain.err.count(b"--kept")), ([], 1), "a read without the option")
+        equal(c.cli("--log", "a", "read", "--no-kept", *options).ok().json, [], "no kept records")
+    c.cli("--log", "a", "read", "--markers").fails("OUT_OF_RANGE", "kept records")
+    for options in [], ["--hold"], ["--shared"]:
+        c.cli("--log", "a", "consumer", "create", "c", *options).fails("is compacted", "--from")
     c.cli("--log", "a", "read", "--kept", "--from-offset", 9).fails("does not exist yet")
     equal(c.cli("--log", "a", "read", "--kept", "--to", 5).rc, 2, "the status with --to")
     equal(c.cli("read", "--kept").rc, 2, "the status in the default log")
@@ -50,7 +52,7 @@ def test_a_read_outlasts_compactions_and_leaders(t, n_keys=30_000):
 
     write(range(n_keys))
     wait_for_trim(c)
-    reader = spawn([t.replog, "-e", c.endpoints, "--json", "--log", "a", "read", "--kept"],
+    reader = spawn([t.replog, "-e", c.endpoints, "--json", "--log", "a", "read"],
                    stdout=subprocess.PIPE)
     got = [json.loads(reader.stdout.readline()) for _ in range(100)]
     write(random.sample(range(n_keys), n_keys // 3))
@@ -73,7 +75,7 @@ def test_a_compaction_passes_a_stalled_reader(t, n_keys=30_000):
     equal(connect(c).set("a", max_compaction_lag_ms=3_600_000), 0, "ending the compaction")
     for first in range(0, n_keys, 1000):
         table.write(range(first, first + 1000), ZSTD, lambda: b"." * 1000)
-    reader = spawn([t.replog, "-e", c.endpoints, "--json", "--log", "a", "read", "--kept"],
+    reader = spawn([t.replog, "-e", c.endpoints, "--json", "--log", "a", "read"],
                    stdout=subprocess.PIPE)
     got = [json.loads(reader.stdout.readline())]
     equal(connect(c).set("a", max_compaction_lag_ms=1), 0, "starting the compaction")

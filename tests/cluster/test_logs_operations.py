@@ -121,6 +121,7 @@ def test_a_backup_that_began_before_the_first_log_restores_each_state(t: Test) -
     create(logs)
     logs.fill("busy", 300)
     wait(lambda: metric(c[1], "carried_bytes"), 30, "the default log is carried", 0.2)
+    wait(lambda: logs.info("keyed").records == 1, 30, "the truncation", 0.2)
     states.append(state())
     logs("DeleteLog", log="keyed", force=True)
     logs.create("keyed")

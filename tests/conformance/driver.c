@@ -373,7 +373,9 @@ static void open_reader(char **words) {
                                          .key_prefix_bytes = decode(prefix),
                                          .count = number(option(words, "count")),
                                          .has_from_offset = offset != NULL,
-                                         .from_offset = number(offset)};
+                                         .from_offset = number(offset),
+                                         .omits_kept = option(words, "kept") &&
+                                                       !number(option(words, "kept"))};
     close_reader();
     replog_status status = replog_reader_open(client, &options, &reader, &err);
     if (!status && number(option(words, "kept"))) status = replog_reader_include_kept(reader, &err);

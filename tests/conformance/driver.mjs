@@ -345,7 +345,7 @@ const commands = {
     follows = follow === "1";
     await old?.close();
     reader = log.read({ fromSeq: nextSeq, clusterId, consumer,
-      fromOffset: offset && BigInt(offset), kept: kept === "1",
+      fromOffset: offset && BigInt(offset), kept: kept && kept === "1",
       prefix: bytes(prefix), follow: follows, sinceUs: BigInt(since), fromEnd: end === "1",
       count: optional(count) });
     await reader.ready().catch(() => {}); // `next` tries again, and reports the error

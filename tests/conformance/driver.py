@@ -80,7 +80,7 @@ def read_options(words):
             "consumer": o.get("consumer"), "prefix": decode(o.get("prefix", "x")),
             "since_us": int(o.get("since", 0)), "from_end": o.get("end") == "1",
             "from_offset": int(o["offset"]) if "offset" in o else None,
-            "kept": o.get("kept") == "1",
+            "kept": o["kept"] == "1" if "kept" in o else None,
             "count": int(o.get("count", 0)) or None, "follow": o.get("follow") == "1"}
 
 

@@ -121,8 +121,8 @@ def compacts_and_refuses_delete_records(row):
 
 def pending_job_holds_records(row):
     equal(drops_read_records(row), [Worker.NAME], "the holders")
-    row.log.start = offset = row.log.commits[row.group]
-    equal(row.stage.kafka().cut(row.topic, offset), (0, offset), "DeleteRecords")
+    offset = row.log.commits[row.group]
+    equal(row.stage.kafka().cut(row.topic, offset)[0], wire.POLICY, "DeleteRecords")
 
 
 def truncate_keeps_groups(row):

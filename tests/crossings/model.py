@@ -2,7 +2,6 @@
 
 import dataclasses
 import itertools
-import warnings
 from typing import ClassVar
 
 from harness import becomes, equal, sound
@@ -42,8 +41,8 @@ class Log:
     records: list = empty(list)  # each kafka_wire.Record ever written. time None: of the append
     aborted: list = empty(list)  # records of such transactions
     undecided: list = empty(list)  # those of the open one
-    first: int = 0  # of replog's readers
-    start: int = 0  # of Kafka's clients
+    first: int = 0  # of the records with a seq
+    start: int = 0  # of all records, also the kept ones
     deleted: int = 0  # the records before it were dropped before the compaction began
     positions: dict = empty(dict)  # of consumers
     commits: dict = empty(dict)  # of groups
@@ -137,7 +136,7 @@ class Log:
     def check_native(self, client):
         self.settle(client)
         handle, name = self.on(client), self.name or "the default log"
-        with warnings.catch_warnings(action="ignore"), handle.read() as reader:
+        with handle.read(kept=False) as reader:
             got = list(reader)
         equal(reader.omitted_before_offset, self.first if self.is_compacted else 0,
               f"the offset before which a read of {name} omits records")
@@ -163,7 +162,7 @@ class Log:
 
     def check_kept(self, client):
         """Compares a read with the kept records. Compaction may remove old, replaced records."""
-        got = [*map(fields_of, self.on(client).read(kept=True))]
+        got = [*map(fields_of, self.on(client).read())]
         stays = {*self.last_offsets(), *(r[0] for r in got)}
         wanted = [r for r in self.native(0 if self.is_compacted else self.first)
                   if r[0] >= self.first or r[0] in stays]

@@ -47,7 +47,7 @@ scan PREFIX [limit=N] [reverse=1] => pair KEY VALUE SEQ; ok AS_OF_SEQ
 Readers
 
 open [from=SEQ] [offset=N] [cluster=ID] [at=TEXT] [consumer=NAME] [since=MICROSECONDS] [end=1]
-     [prefix=KEY] [count=N] [follow=1] [kept=1]
+     [prefix=KEY] [count=N] [follow=1] [kept=0|1]
     Replaces the reader. A malformed position in "at" fails here with INVALID_ARGUMENT, but errors
     of the cluster are left to "next".
 next N

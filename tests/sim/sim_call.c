@@ -45,6 +45,7 @@ static void on_closed(struct rpc_call *call, replog_status status, const char *t
     const char *outcome = rpc_call_metadata(call, "replog-outcome");
     const char *cause = rpc_call_metadata(call, "replog-cause");
     c->cause = cause ? (replog_cause)cause_parse(cause).code : REPLOG_CAUSE_NONE;
+    c->cause_number = cause ? cause_parse(cause).number : 0;
     c->is_over = true;
     c->is_not_applied = outcome && strcmp(outcome, "not-applied") == 0;
     c->status = status;

@@ -25,6 +25,7 @@ struct sim_caller {
     bool is_not_applied; /* the member has reported that the call has changed nothing */
     replog_status status;
     replog_cause cause;
+    uint64_t cause_number;
     char text[300];
 };
 

@@ -54,6 +54,7 @@ static void send_read(struct sim_tenant *t, struct sim_log_read *read, bool is_l
                                                          .from_offset = read->from_offset,
                                                          .follow = read->follow,
                                                          .markers = read->markers,
+                                                         .omits_kept = read->omits_kept,
                                                          .local = is_local,
                                                          .consumer = consumer});
     sim_trace(t->sim, t->caller.who, "reads log '%s' %" PRIu64 "..%" PRIu64 "%s%s%s %s",
@@ -95,6 +96,7 @@ static void finish_read(struct sim_tenant *t, struct sim_log_read *read) {
     struct sim_details *details = NULL;
     size_t capacity = 0, details_capacity = 0;
     read->status = sim_call_finish(&t->caller);
+    read->kept_number = t->caller.cause == REPLOG_CAUSE_TRUNCATED ? t->caller.cause_number : 0;
     check_reply_ends(t);
     for (size_t i = 0; i < t->caller.n_replies; i++) {
         const struct blob *bytes = t->caller.replies[i];
@@ -136,7 +138,7 @@ static void read_log(struct sim_tenant *t, struct sim_log_read *read, bool is_lo
 static void read_named(struct sim_tenant *t) {
     struct sim_log_read read = {.log = draw_log(t)};
     read.follow = sim_tenant_one_in(t, 2);
-    read.markers = sim_tenant_one_in(t, 2);
+    read.markers = read.omits_kept = sim_tenant_one_in(t, 2);
     read.from = draw_position(t, read.log);
     if (sim_tenant_one_in(t, 4))
         read.to = sim_tenant_pick(t, read.from ? read.from : 1, sim_oracle_log_end(t->sim) + 3);
@@ -208,6 +210,7 @@ static void read_with_library(struct sim_client *c, struct sim_log_read *read) {
     const replog_read_options options = {.from_seq = read->from,
                                          .follow = read->follow,
                                          .markers = read->markers,
+                                         .omits_kept = read->omits_kept = true,
                                          .has_from_offset = read->by_offset,
                                          .from_offset = read->by_offset ? read->from_offset : 0};
     replog_entry entries[MOST_ENTRIES], e;

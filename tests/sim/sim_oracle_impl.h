@@ -122,6 +122,7 @@ struct oracle_log {
     uint64_t data_seq, bytes, records; /* of all that was appended */
     uint64_t first_offset;             /* which each count of its records includes */
     uint64_t start_offset, start_seq;  /* of the last DeleteRecords that has raised it */
+    uint64_t hidden_seq;               /* of the last record that a DeleteRecords has hidden */
     uint64_t large_seq;    /* of the first record that has permitted large values; 0: none has */
     uint64_t clean_offset; /* the highest one of its KEEP records */
     enum topic_policy policy;

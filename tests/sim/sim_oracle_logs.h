@@ -132,6 +132,8 @@ struct sim_log_read {
     uint64_t next_seq;  /* of the last reply; 0: there was none */
     uint64_t as_of_seq; /* of the consumer's position */
     replog_status status;
+    bool omits_kept;
+    uint64_t kept_number; /* of the cause `truncated` */
 };
 void sim_oracle_log_read(struct sim *sim, const struct sim_log_read *read);
 

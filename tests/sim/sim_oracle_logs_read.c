@@ -115,18 +115,28 @@ bool sim_oracle_log_error(struct sim *sim, unsigned name, uint64_t floor, replog
 
 /* ---- Descriptions */
 
+/* Returns the seq of the record at the start offset; 0: no block has it. */
+static uint64_t start_of(const struct oracle_log *log) {
+    return log->start_offset > log->first_offset ? oracle_seq_of_offset(log, log->start_offset) : 0;
+}
+
 static bool has_figures(const struct oracle_log *log, uint64_t floor, const replog_log_info *info) {
     const struct oracle_part none = {.records = log->first_offset};
     size_t n = info->last_seq ? oracle_find_part(log, info->last_seq) + 1 : 0;
     size_t n_dropped = oracle_find_part(log, info->first_seq);
-    if (n > log->n || n < oracle_find_part(log, floor + 1) || n_dropped > n) return false;
+    if (n > log->n || n < oracle_find_part(log, floor + 1)) return false;
+    if (n_dropped > n && info->first_seq > start_of(log)) return false;
+    n_dropped = min_u64(n_dropped, n);
     const struct oracle_part *last = n ? &log->parts[n - 1] : &none;
     const struct oracle_part *gone = n_dropped ? &log->parts[n_dropped - 1] : &none;
+    uint64_t offset = last->records - info->records; /* of the first record */
+    bool is_whole = offset == gone->records && info->bytes == last->bytes - gone->bytes;
+    bool hides = offset >= gone->records && offset <= log->start_offset &&
+                 info->bytes >= last->bytes - gone->bytes;
     bool may_lack_view = log->no_kv || floor < log->view_seq;
     return (info->settings.no_kv ? may_lack_view : !log->no_kv) &&
            info->last_seq == last->block.data_seq && info->appended_records == last->records &&
-           info->appended_bytes == last->bytes && info->records == last->records - gone->records &&
-           info->bytes == last->bytes - gone->bytes;
+           info->appended_bytes == last->bytes && (is_whole || hides);
 }
 
 void sim_oracle_log_described(struct sim *sim, unsigned name, uint64_t floor,
@@ -140,7 +150,8 @@ void sim_oracle_log_described(struct sim *sim, unsigned name, uint64_t floor,
     const struct oracle_log *log = oracle_candidate(o->logs, name, floor);
     while (log && log->id != info->id) log = oracle_candidate(log->earlier, name, floor);
     /* It has no figures if it was deleted before the reply. */
-    if (!log || (info->first_seq ? !has_figures(log, floor, info) : !log->may_be_deleted))
+    if (!log || (info->first_seq ? !has_figures(log, floor, info) && !sim_is_ahead(sim)
+                                 : !log->may_be_deleted))
         sim_fail(sim,
                  "[log-info] after seq %" PRIu64 ", log '%s' never had id %" PRIu64 " and %" PRIu64
                  " records from %" PRIu64 " to %" PRIu64,
@@ -272,6 +283,7 @@ static bool was_lost(const struct oracle_log *log, const struct sim_log_read *re
         const struct oracle_move *c = &log->moves[i];
         if (c->consumer != read->consumer) continue;
         if (c->next_seq && (c->is_given_up || c->next_seq <= log->lost_seq)) return true;
+        if (c->next_seq && !c->holds && c->next_seq < start_of(log)) return true;
         if (c->seq <= read->floor) break;
     }
     return log->may_be_deleted; /* the position may be that of another log than the records */
@@ -282,8 +294,11 @@ static bool may_refuse(const struct oracle_log *log, const struct sim_log_read *
     if (read->from > read->floor + 1 || (!read->follow && read->to > read->floor)) return true;
     if (read->consumer) return was_lost(log, read);
     if (read->by_offset)
-        return read->from_offset < oracle_offset_after(log, log->n_dropped) ||
+        return read->from_offset <
+                   max_u64(oracle_offset_after(log, log->n_dropped), log->start_offset) ||
                read->from_offset > oracle_offset_after(log, oracle_find_part(log, read->floor + 1));
+    if (!read->from) return read->kept_number && log->kept_offset && !read->omits_kept;
+    if (read->from < start_of(log)) return true;
     return read->from == 1 ? log->n_dropped > 0 : read->from && read->from <= log->lost_seq;
 }
 
@@ -299,6 +314,7 @@ static uint64_t begin_of(const struct oracle_log *log, const struct sim_log_read
         size_t i = oracle_find_part(log, got_seq);
         if (i > log->n_dropped) i = log->n_dropped;
         seq = (i ? log->parts[i - 1].block.last_seq : log->id) + 1;
+        seq = max_u64(seq, min_u64(got_seq, start_of(log)));
     }
     /* A position at the COMMIT of a dropped block has missed nothing. */
     size_t i = oracle_find_part(log, seq);
@@ -306,14 +322,32 @@ static uint64_t begin_of(const struct oracle_log *log, const struct sim_log_read
     return seq > log->id ? seq : 0;
 }
 
+/* Returns true if a read from the beginning would have had kept records at its floor. */
+static bool has_kept(const struct oracle_log *log, uint64_t floor) {
+    const struct oracle_part *p = log->n_dropped ? &log->parts[log->n_dropped - 1] : NULL;
+    return p && p->is_compacted && p->dropped_at <= floor && p->records > log->start_offset;
+}
+
+/* Returns true if a read may continue among the kept records at the offset that it was given. */
+static bool may_continue(const struct oracle_log *log, const struct sim_log_read *read) {
+    uint64_t offset = read->kept_number - 1, seq = read->next_seq ? read->next_seq : read->from;
+    if (!seq) return offset <= log->start_offset;
+    return offset == 0 || oracle_seq_of_offset(log, offset - 1) < seq;
+}
+
 /* Returns NULL if the read was one of this log, otherwise why not. */
 static const char *explain(struct oracle *o, const struct oracle_log *log,
                            const struct sim_log_read *read) {
+    if (read->kept_number && !read->by_offset && !may_continue(log, read))
+        return "it is referred to kept records after its position";
     if (!read->next_seq)
         return read->status != REPLOG_OUT_OF_RANGE || may_refuse(log, read) ? NULL
                                                                             : "it is in the range";
     uint64_t seq = begin_of(log, read);
     if (seq == 0) return "its position is not valid in this log";
+    if (!(read->from || read->by_offset || read->consumer || read->omits_kept) &&
+        has_kept(log, read->floor) && !sim_is_ahead(o->sim))
+        return "it omits kept records unasked";
     for (size_t i = 0; i < read->n; i++) {
         const replog_entry *e = &read->entries[i];
         if (e->seq != next_record(log, seq, read->markers) || (read->to && e->seq > read->to))
@@ -321,6 +355,8 @@ static const char *explain(struct oracle *o, const struct oracle_log *log,
         const struct oracle_part *p = &log->parts[oracle_find_part(log, e->seq)];
         if (e->seq >= oracle_stable_seq(log)) return "it passes the stable place";
         if (p->dropped_at <= read->floor) return "it returns a record that was dropped before";
+        if (log->start_seq <= read->floor && e->seq <= min_u64(log->hidden_seq, p->block.data_seq))
+            return "it returns a record that was deleted before";
         if (!oracle_is_entry(o, &p->block, e)) return "a record has another content";
         oracle_check_details(o, e->seq, &read->details[i]);
         seq = e->seq + 1;
@@ -331,7 +367,8 @@ static const char *explain(struct oracle *o, const struct oracle_log *log,
     if (read->status == REPLOG_OK &&
         due <= (read->to ? read->to : oracle_owed_seq(log, read->floor)))
         return "it ends before the last record";
-    if (read->status == REPLOG_OUT_OF_RANGE && read->next_seq > log->lost_seq)
+    if (read->status == REPLOG_OUT_OF_RANGE && read->next_seq > log->lost_seq &&
+        read->next_seq >= start_of(log))
         return "it is in the range";
     return NULL;
 }

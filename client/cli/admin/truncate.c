@@ -87,8 +87,8 @@ static replog_status count_records(const struct cli *cli, uint64_t upto, uint64_
     replog_reader *reader = NULL;
     replog_entry entry;
     uint64_t end_ms = clock_mono_ms() + COUNT_MS;
-    replog_status status =
-        replog_reader_open(cli->client, &(replog_read_options){.to_seq = upto}, &reader, err);
+    replog_status status = replog_reader_open(
+        cli->client, &(replog_read_options){.to_seq = upto, .omits_kept = true}, &reader, err);
     for (*n = 0; !status && !*has_more; *n += !status) {
         status = replog_reader_next(reader, 0, &entry, err);
         *has_more = !status && clock_mono_ms() >= end_ms;
@@ -145,7 +145,7 @@ int cmd_truncate(struct cli *cli, int argc, char **argv) {
     if (cli->help) return CLI_DONE;
     if (optind < argc) return cli_usage("truncate", "unexpected argument '%s'", argv[optind]);
     if (!upto) return cli_usage("truncate", "missing option: --upto SEQ");
-    cli->if_compacted = "Kafka's clients still get the last record of each key";
+    cli->if_compacted = "readers still get the last record of each key";
     int status = cli_connect(cli, NULL);
     if (!status && asks) status = confirm(cli, upto);
     if (status) return status;

@@ -164,8 +164,6 @@ int cli_connect(struct cli *cli, const replog_client_options *options);
 /* Prints if_compacted if cli->log is compacted. Waits only briefly, since some commands work
  * without a leader. cli_connect calls it. */
 void cli_check_topic(struct cli *cli);
-/* Prints if_compacted, unless that was done. */
-void cli_warn_of_compaction(struct cli *cli);
 
 struct status_reply;
 /* Asks all endpoints for the state of the cluster, at the same time, and returns the answer of the

@@ -258,13 +258,6 @@ replog_status cli_open_client(const struct cli *cli, const replog_client_options
     return status;
 }
 
-void cli_warn_of_compaction(struct cli *cli) {
-    if (cli->if_compacted)
-        fprintf(stderr, "replog: warning: log %s is a compacted partition: %s\n", cli->log,
-                cli->if_compacted);
-    cli->if_compacted = NULL;
-}
-
 void cli_check_topic(struct cli *cli) {
     enum { WAIT_MS = 1000, LEADERLESS_MS = 100 };
     struct listed_log log;
@@ -275,7 +268,9 @@ void cli_check_topic(struct cli *cli) {
     replog_status status = client_find_log(cli->client, cli->log, wait_ms, &log, NULL);
     cli->is_topic_known = cli->needs_no_leader ||
                           (status != REPLOG_UNAVAILABLE && status != REPLOG_DEADLINE_EXCEEDED);
-    if (topic_compacts(log.topic)) cli_warn_of_compaction(cli);
+    if (topic_compacts(log.topic))
+        fprintf(stderr, "replog: warning: log %s is a compacted partition: %s\n", cli->log,
+                cli->if_compacted);
 }
 
 int cli_connect(struct cli *cli, const replog_client_options *options) {

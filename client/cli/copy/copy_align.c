@@ -206,7 +206,8 @@ replog_status copy_align(struct copy *c, const replog_log_info *log, uint64_t to
                          struct alignment *result) {
     struct aligner a = {c, .source = {c->source, .start = start_of(&c->original)},
                         .target = {c->target, .start = start_of_copy(c)}, .result = result};
-    const replog_read_options range = {.from_seq = c->original.first_seq, .to_seq = to_seq};
+    const replog_read_options range = {
+        .from_seq = c->original.first_seq, .to_seq = to_seq, .omits_kept = true};
     replog_status status = REPLOG_OK;
     result->end_seq = to_seq;
     if (!to_seq || range.from_seq <= to_seq)
@@ -215,7 +216,8 @@ replog_status copy_align(struct copy *c, const replog_log_info *log, uint64_t to
     if (!status)
         status = copy_explain(c, c->target,
                               replog_reader_open(c->target,
-                                                 &(replog_read_options){.from_seq = log->first_seq},
+                                                 &(replog_read_options){.from_seq = log->first_seq,
+                                                                        .omits_kept = true},
                                                  &a.target.reader, &c->err));
     if (!status) status = walk(&a, log);
     for (struct side *s = &a.source; s; s = s == &a.source ? &a.target : NULL) {

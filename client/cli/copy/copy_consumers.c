@@ -42,6 +42,7 @@ static replog_status step(struct copy *c, struct cursor_in_log *at) {
 }
 
 static replog_status jump(struct copy *c, struct cursor_in_log *at, replog_read_options from) {
+    from.omits_kept = true;
     replog_reader_close(at->reader);
     *at = (struct cursor_in_log){at->client, .offset = UINT64_MAX};
     replog_status status = replog_reader_open(at->client, &from, &at->reader, &c->err);
@@ -121,7 +122,8 @@ static replog_status find_letter(struct copy *c, replog_client *dead, const char
     replog_status status = replog_get_consumer(dead, bookmark_name(c->from_log, consumer).text, 0,
                                                &mark, NULL, &c->err);
     if (status && status != REPLOG_NOT_FOUND) return status;
-    const replog_read_options from = {.from_seq = max_u64(from_seq, mark.next_seq)};
+    const replog_read_options from = {.from_seq = max_u64(from_seq, mark.next_seq),
+                                      .omits_kept = true};
     status = replog_reader_open(dead, &from, &reader, &c->err);
     while (!status && !(status = replog_reader_next(reader, 0, &e, &c->err)))
         if (has_header(replog_reader_extras(reader), LETTER_PREFIX "log", c->from_log) &&

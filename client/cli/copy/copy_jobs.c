@@ -218,7 +218,8 @@ static replog_status find_early_end(struct copy *c, const struct jobs_plan *foun
     replog_reader *reader = NULL;
     replog_entry e;
     replog_status status = replog_reader_open(
-        c->target, &(replog_read_options){.from_seq = plan->waiting_place}, &reader, &c->err);
+        c->target, &(replog_read_options){.from_seq = plan->waiting_place, .omits_kept = true},
+        &reader, &c->err);
     while (!status && !*is_ahead && !(status = replog_reader_next(reader, 0, &e, &c->err)) &&
            e.seq < found->waiting_place)
         *is_ahead = has_lead(found, plan, e.seq);
@@ -255,8 +256,8 @@ static replog_status check_opened(struct copy *c, const char *consumer,
     *has_opened = true;
     if (w.seq >= plan->waiting_place) return REPLOG_OK;
     replog_entry e;
-    replog_status status =
-        replog_reader_open(c->target, &(replog_read_options){.from_seq = w.seq}, &reader, &c->err);
+    replog_status status = replog_reader_open(
+        c->target, &(replog_read_options){.from_seq = w.seq, .omits_kept = true}, &reader, &c->err);
     if (!status) status = replog_reader_next(reader, 0, &e, &c->err);
     replog_reader_close(reader);
     *has_opened = status || e.seq >= plan->waiting_place;

@@ -103,7 +103,6 @@ static replog_status read_later(struct copy *c, struct lacks *all, int side, uin
     replog_status status = replog_reader_open(
         client, &(replog_read_options){.has_from_offset = true, .from_offset = offset}, &reader,
         &c->err);
-    if (!status) status = replog_reader_include_kept(reader, &c->err);
     while (!status && all->n[side] && !(status = replog_reader_next(reader, 0, &e, &c->err))) {
         struct lack *lack = copy_table_find(&all->table, sizeof *lack, hash64(e.key, e.key_bytes));
         if (lack) set_lack(all, lack, side, false);

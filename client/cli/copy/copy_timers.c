@@ -255,7 +255,9 @@ static uint64_t expiry_of(const replog_entry *e, const replog_extras *extras) {
 
 replog_status copy_timers_follow(struct copy *c, uint64_t to_seq) {
     const replog_read_options range = {
-        .from_seq = max_u64(c->timers.followed_seq + 1, c->original.first_seq), .to_seq = to_seq};
+        .from_seq = max_u64(c->timers.followed_seq + 1, c->original.first_seq),
+        .to_seq = to_seq,
+        .omits_kept = true};
     if (!c->from_log || c->original.settings.no_kv || (to_seq && range.from_seq > to_seq))
         return REPLOG_OK;
     replog_reader *reader = NULL;
@@ -424,7 +426,8 @@ static replog_status copy_fired(struct copy *c) {
     struct digest batch = {0};
     replog_status status = REPLOG_OK;
     replog_status end = replog_reader_open(
-        c->source, &(replog_read_options){.from_seq = c->as_of_seq + 1}, &reader, &c->err);
+        c->source, &(replog_read_options){.from_seq = c->as_of_seq + 1, .omits_kept = true},
+        &reader, &c->err);
     c->timers.pass++;
     while (!status && !end && !(end = replog_reader_next(reader, 0, &e, &c->err))) {
         const replog_extras *extras = replog_reader_extras(reader);

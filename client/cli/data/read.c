@@ -16,7 +16,7 @@
 const char help_read[] =
     "usage: replog read [--from SEQ | --from-offset N | --since TIME | --new | --consumer NAME]\n"
     "                   [--to SEQ] [--prefix P] [--count N] [--follow] [--markers] [--node]\n"
-    "                   [--kept] [--timers]\n"
+    "                   [--kept | --no-kept] [--timers]\n"
     "\n"
     "Prints committed records in the order of the log, as SEQ<TAB>OP<TAB>KEY<TAB>VALUE\n"
     "or with --json as objects (key_b64 and value_b64 for bytes that are not UTF-8).\n"
@@ -36,9 +36,9 @@ const char help_read[] =
     "      --follow      waits for new records, until --to, --count or an interrupt\n"
     "      --markers     prints control records too, such as COMMIT, CHECKPOINT and CONFIG\n"
     "                    and SESSION\n"
-    "      --kept        begins with the older records that a compacted partition keeps.\n"
-    "                    They have the seq 0. Of the other beginnings and ends, it permits\n"
-    "                    only --from-offset and --count\n"
+    "      --kept        the default: includes the older records that a compacted partition\n"
+    "                    keeps. They have the seq 0. Not with --consumer, --to and --markers\n"
+    "      --no-kept     omits them\n"
     "      --timers      ends with the records for later, which have not entered the log.\n"
     "                    For the export of a whole named log, with --json\n"
     "      --node        reads from the one endpoint that is given, whatever it knows to\n"
@@ -142,9 +142,7 @@ struct notes {
 };
 
 /* Prints the warnings of a reader, each once. Forgets *next_seq after a seek. */
-static void report(struct cli *cli, const replog_reader *reader, struct notes *n,
-                   uint64_t *next_seq) {
-    if (replog_reader_omitted_before_offset(reader)) cli_warn_of_compaction(cli);
+static void report(const replog_reader *reader, struct notes *n, uint64_t *next_seq) {
     uint64_t first_us = replog_reader_truncated_before_us(reader);
     if (first_us && !n->is_truncated) {
         char text[32];
@@ -172,21 +170,18 @@ static void extend_object(struct buffer *line, const replog_reader *reader, uint
     if (replog_reader_offset(reader, &offset)) json_number_member(line, "offset", offset);
     const replog_extras *extras = replog_reader_extras(reader);
     if (extras) extras_json_members(line, extras);
-    if (extras && replog_extras_ttl(extras))
+    if (extras && replog_extras_ttl(extras) && time_us)
         json_number_member(line, "expires_us", time_us + 1000 * replog_extras_ttl(extras));
     if (omits_timers) json_bool_member(line, "omits_timers", true);
     json_close_object(line);
 }
 
-static int read_records(struct cli *cli, const replog_read_options *o, bool kept,
-                        bool omits_timers) {
+static int read_records(struct cli *cli, const replog_read_options *o, bool omits_timers) {
     struct notes notes = {0};
     replog_reader *reader;
     replog_entry entry;
     replog_error err;
     replog_status status = replog_reader_open(cli->client, o, &reader, &err);
-    if (!status && kept && (status = replog_reader_include_kept(reader, &err)))
-        replog_reader_close(reader);
     if (status) return cli_failed(status, err.text);
     struct buffer line = {0};
     struct progress progress;
@@ -200,7 +195,7 @@ static int read_records(struct cli *cli, const replog_read_options *o, bool kept
     while (printed && !cli_interrupted()) {
         uint32_t patience_ms = !o->follow ? 0 : unflushed ? FOLLOW_FLUSH_MS : FOLLOW_POLL_MS;
         status = replog_reader_next(reader, patience_ms, &entry, &err);
-        report(cli, reader, &notes, &next_seq);
+        report(reader, &notes, &next_seq);
         /* With --follow, these errors do not end the read: flush the output and wait. */
         if (o->follow && (status == REPLOG_DEADLINE_EXCEEDED || status == REPLOG_UNAVAILABLE)) {
             if (unflushed) printed = flush_records(reader, o, next_seq);
@@ -249,14 +244,14 @@ static int read_records(struct cli *cli, const replog_read_options *o, bool kept
 }
 
 /* Reads a whole named log as JSON. An import refuses the output if it omits records for later. */
-static int export_log(struct cli *cli, const replog_read_options *o, bool kept, bool timers) {
+static int export_log(struct cli *cli, const replog_read_options *o, bool timers) {
     uint64_t due_us;
     int result = read_timers_find_first(cli, &due_us);
     bool omits_timers = !timers && due_us != UINT64_MAX;
     if (omits_timers)
         fprintf(stderr, "replog: log %s also has records for later: for an export, add --timers\n",
                 cli->log);
-    if (!result) result = read_records(cli, o, kept, omits_timers);
+    if (!result) result = read_records(cli, o, omits_timers);
     return result || !timers || !cli_flush() ? result : read_timers_print(cli, due_us);
 }
 
@@ -288,6 +283,7 @@ int cmd_read(struct cli *cli, int argc, char **argv) {
                                         {"count", required_argument, NULL, 'C'},
                                         {"from-offset", required_argument, NULL, 'o'},
                                         {"kept", no_argument, NULL, 'k'},
+                                        {"no-kept", no_argument, NULL, 'K'},
                                         {"timers", no_argument, NULL, 'T'},
                                         {0}};
     replog_read_options o = {0};
@@ -314,6 +310,7 @@ int cmd_read(struct cli *cli, int argc, char **argv) {
         if (option == 'm') o.markers = true;
         if (option == 'n') node = true;
         if (option == 'k') kept = true;
+        if (option == 'K') o.omits_kept = true;
         if (option == 'T') timers = true;
     }
     if (cli->help) return CLI_DONE;
@@ -326,9 +323,8 @@ int cmd_read(struct cli *cli, int argc, char **argv) {
     if (o.has_from_offset && !cli->log)
         return cli_usage("read", "--from-offset needs a named log: add --log");
     if (kept && !cli->log) return cli_usage("read", "--kept needs a named log: add --log");
-    if (kept && (o.from_seq || o.since_us || o.from_end || o.consumer || o.to_seq || o.markers))
-        return cli_usage("read",
-                         "--kept excludes --from, --since, --new, --consumer, --to and --markers");
+    if (kept && (o.omits_kept || o.consumer || o.to_seq || o.markers))
+        return cli_usage("read", "--kept excludes --no-kept, --consumer, --to and --markers");
     bool is_export = cli->json && cli->log && !node && !o.follow && !o.consumer && !o.count &&
                      !o.to_seq && o.from_seq <= 1 && !o.from_offset && !o.since_us && !o.key_prefix;
     if (timers && !is_export)
@@ -342,13 +338,10 @@ int cmd_read(struct cli *cli, int argc, char **argv) {
     }
     if (node) o.only_endpoint = cli->endpoints;
     cli->needs_no_leader = node;
-    if (!kept)
-        cli->if_compacted =
-            "this omits the records that compaction has passed; 'replog read --kept' includes them, and 'replog scan' has their values";
     int status = cli_connect(cli, NULL);
     if (status) return status;
     cli_catch_signals();
-    return is_export ? export_log(cli, &o, kept, timers) : read_records(cli, &o, kept, false);
+    return is_export ? export_log(cli, &o, timers) : read_records(cli, &o, false);
 }
 
 static int print_values(const struct cli *cli, char **keys, const replog_value *values, size_t n,

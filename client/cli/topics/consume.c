@@ -94,7 +94,7 @@ static replog_status open_reader(struct consume *c, uint64_t offset) {
     client_use_log(w->caller.client, lookup_log(w->topic.name, w->index).text);
     replog_status status = replog_reader_open(w->caller.client, &from, &c->reader, &c->err);
     client_use_log(w->caller.client, "");
-    return status ? status : replog_reader_include_kept(c->reader, &c->err);
+    return status;
 }
 
 /* Leaves *e alone if the visited record has no TTL. */

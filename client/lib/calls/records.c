@@ -44,7 +44,7 @@ static replog_status take(struct client_records *r, struct read_record *record, 
         }
         if (record->members.failed) return malformed(err);
     }
-    r->next_seq = e->seq ? e->seq + 1 : 0;
+    if (e->seq) r->next_seq = e->seq + 1;
     r->extras.received = record->details;
     *entry = *e;
     if (!e->consumer) return REPLOG_OK;

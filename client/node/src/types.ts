@@ -215,8 +215,8 @@ export interface ReadOptions {
   /** The first offset, in a named log. OUT_OF_RANGE: it was dropped, or is above the next one. */
   fromOffset?: bigint;
   /**
-   * Also returns the kept records of a compacted partition, which have the seq 0n. Excludes
-   * `toSeq`, and all beginnings but `fromOffset`.
+   * false omits the kept records of a compacted partition, which have the seq 0n. Otherwise a read
+   * with `toSeq` fails with OUT_OF_RANGE where it would need them. true excludes it and `consumer`.
    */
   kept?: boolean;
   /** The cluster from which `fromSeq` comes. Any other one fails with FAILED_PRECONDITION. */

@@ -119,7 +119,7 @@ class Log:
     def read(self, start: int | Position = 0, *, consumer: str | None = None, since_us: int = 0,
              from_end: bool = False, to_seq: int = 0, prefix: bytes | str = b"",
              count: int | None = None, follow: bool = False, from_offset: int | None = None,
-             kept: bool = False, timeout: float | None = None) -> Reader:
+             kept: bool | None = None, timeout: float | None = None) -> Reader:
         """Returns a reader of the log. Errors of the cluster are raised when it is read.
 
         Args:
@@ -130,9 +130,9 @@ class Log:
             from_end: Waits for the end of the log, and begins there instead. The reader returns
                 all records that are appended after this call, or first raises an error.
             from_offset: Begins at this offset of a named log instead.
-            kept: Also returns the kept records of a compacted partition, which have the seq 0.
-                Excludes `to_seq`, and all beginnings but `from_offset`. A reader that omits such
-                records issues a `CompactedWarning`, unless it has a consumer.
+            kept: False omits the kept records of a compacted partition, which have the seq 0.
+                Otherwise a read with `to_seq` raises "OUT_OF_RANGE" where it would need them.
+                True excludes `to_seq` and `consumer`.
             to_seq: The last seq; 0: the present end of the log, or no end with `follow`.
             prefix: Returns only records whose keys begin with it.
             count: Ends after this number of records, also within a batch.
@@ -150,7 +150,8 @@ class Log:
                         timeout: float | None = None) -> Consumer:
         """Creates a `Consumer`, or returns the existing one unchanged.
 
-        `next_seq` 0 is the beginning of the log. Raises "OUT_OF_RANGE" if it is not in the log.
+        `next_seq` 0 is the beginning of the log. Raises "OUT_OF_RANGE" if it is not in the log,
+        and "FAILED_PRECONDITION" for 0 if the log begins with kept records.
         With `shared`, `lease_ms` 0 is 30 seconds, and `attempts` 0 is 5. "ALREADY_EXISTS" is raised
         if the existing consumer lacks the requested hold or limit, or differs in `shared` or in a
         given setting of a shared one. Settings that `set_consumer` has changed are not compared.

@@ -330,7 +330,7 @@ class Log:
     async def read(self, start: int | Position = 0, *, consumer: str | None = None,
                    since_us: int = 0, from_end: bool = False, to_seq: int = 0,
                    prefix: bytes | str = b"", count: int | None = None, follow: bool = False,
-                   from_offset: int | None = None, kept: bool = False,
+                   from_offset: int | None = None, kept: bool | None = None,
                    timeout: float | None = None) -> Reader:
         """Returns a reader of the log. With `from_end`, it gets all records after this call."""
         return await self._core.read(Reader, self._log_name, start, consumer, since_us, from_end,

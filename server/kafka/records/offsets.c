@@ -212,7 +212,7 @@ enum step offset_for_leader_epoch_begin(struct request *r) {
 }
 
 /* ---- DeleteRecords. It sets the start offset, and requests a truncation, which drops whole blocks
- * when all members and consumers permit it. */
+ * when all members permit it. The leader refuses it while a hold needs those records. */
 
 static enum step finish_deletion(struct request *r) {
     const struct search *x = r->state;
@@ -241,20 +241,20 @@ static enum read_result plan_deletion(struct request *r, struct partition *p, st
                "the offset is beyond the partition's end: use -1 to delete all records");
     if (!p->error && offset <= p->start_offset && r->holds_erasure) p->error = KAFKA_NOT_LEADER;
     if (p->error || offset <= p->start_offset) return READ_OK;
-    uint64_t seq = offset == p->end_offset ? p->end_seq : 0;
-    if (!seq) {
+    uint64_t last_seq = p->end_seq - 1;
+    if (offset < p->end_offset) {
         enum read_result result = reader_open(&reader, r, p, false, &x->archive);
-        if (result == READ_OK && offset > p->start_offset) result = reader_seek(&reader, offset);
+        if (result == READ_OK && offset > p->start_offset)
+            result = reader_find_record(&reader, offset - 1);
         reader_close(&reader);
-        bool is_kept = read_source_is_kept(&reader.source, offset); /* so no block has to go */
-        if (result != READ_OK || !(reader.seq || is_kept)) return result;
-        seq = max_u64(reader.seq, 1);
+        if (result != READ_OK || offset <= p->start_offset) return result;
+        last_seq = reader.seq;
     }
     plan->topic = p->topic;
     plan->operation = ACL_DELETE;
     plan->first = p->index;
     plan->end = p->index + 1;
-    plan->record = (struct log_record){.change = LOG_SET, .id = p->log_id, .seq = seq - 1};
+    plan->record = (struct log_record){.change = LOG_SET, .id = p->log_id, .seq = last_seq};
     log_record_set_topic(&plan->record, TOPIC_START_OFFSET, offset);
     (void)plan_permit(r, &x->plans, plan);
     return READ_OK;

@@ -106,6 +106,16 @@ enum read_result reader_seek(struct reader *reader, uint64_t offset) {
     return status == REPLOG_OK && !reader->seq ? READ_PENDING : result_of(reader, status, &err);
 }
 
+enum read_result reader_find_record(struct reader *reader, uint64_t offset) {
+    replog_error err;
+    reader->seq = 0;
+    if (offset >= reader->source.log.end.records) return READ_ENDS;
+    if (offset < reader->source.log.dropped.records) return READ_OK;
+    reader->r->c->work_bytes += 16 * (size_t)OPEN_BYTES;
+    replog_status status = read_source_find_record(&reader->source, offset, &reader->seq, &err);
+    return status == REPLOG_OK && !reader->seq ? READ_PENDING : result_of(reader, status, &err);
+}
+
 enum read_result reader_seek_time(struct reader *reader, uint64_t offset, int64_t time_ms,
                                   uint64_t *end_offset) {
     const struct log_state *log = &reader->source.log;

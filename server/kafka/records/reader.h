@@ -35,6 +35,8 @@ enum read_result reader_open(struct reader *reader, struct request *r, struct pa
                              bool reads_committed, struct archive_wait *wait);
 /* Moves to the block with an offset. An offset below the start fails with OFFSET_OUT_OF_RANGE. */
 enum read_result reader_seek(struct reader *reader, uint64_t offset);
+/* Sets `seq` to that of the record with this offset; to 0 if it precedes the blocks. */
+enum read_result reader_find_record(struct reader *reader, uint64_t offset);
 /* Moves to the first block that may have a record from `offset` on with that time, or a later one.
  * If the blocks up to *end_offset have no such record, seek again from there. */
 enum read_result reader_seek_time(struct reader *reader, uint64_t offset, int64_t time_ms,

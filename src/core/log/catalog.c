@@ -176,6 +176,9 @@ const struct log_proposed *catalog_proposed(struct core *c, struct named_log *lo
 
 void catalog_propose_change(struct named_log *log, const struct log_record *record, uint64_t seq) {
     if (record->change == LOG_SET) log->leader.proposed.changed_seq = seq;
+    if (record->change == LOG_SET && record->id == log->state.id)
+        log->leader.proposed.start_offset =
+            max_u64(log->leader.proposed.start_offset, record->topic[TOPIC_START_OFFSET]);
     if (record->change == LOG_SET && (record->topic_mask & 1u << TOPIC_POLICY) &&
         record->id == log->state.id)
         log->leader.proposed.policy = (uint8_t)(record->topic[TOPIC_POLICY] + 1);

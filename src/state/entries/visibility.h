@@ -6,9 +6,8 @@
  * if it has TXN_VOID. All others are *visible*.
  *
  *   reader                          undecided  aborted  kept records  gets its blocks from
- *   Read, consumers                 stops      omits    is notified   replica/read_source.h
- *   Read with `kept`                stops      omits    gets them     likewise
- *   jobs, and so dead letters       stops      omits    omits         likewise
+ *   Read                            stops      omits    gets them     replica/read_source.h
+ *   consumers, jobs, dead letters   stops      omits    (4)           likewise
  *   Kafka, read_committed           stops      omits    gets them     likewise
  *   Kafka, read_uncommitted         gets them  (1)      gets them     likewise
  *   SETTLE, and so gets and scans   stops      omits    (2)           a decided_cursor
@@ -19,10 +18,12 @@
  * (1) It gets them, except those with TXN_VOID. Kept records never include an aborted one.
  * (2) Their keys have entered the view before the trim, or with their IMPORT.
  * (3) Nor does a pass of compaction that only collects keys to look up in the view.
+ * (4) A consumer must be created at a later seq, and is lost if a trim passes it.
  *
- * No reader gets a trimmed block (read_source_lacks). Kafka's clients also get no record below
- * log_state_start_offset, which DeleteRecords raises before the trim. The expiry of a key hides it
- * in the view (keys.h), and hides no record.
+ * No reader gets a trimmed block (read_source_lacks), or a record below log_state_start_offset,
+ * which DeleteRecords raises before the trim. It is refused while a hold needs those records. A
+ * hold that version 0.8 has left there still gets them. The expiry of a key hides it in the view
+ * (keys.h), and hides no record.
  *
  * A committed transaction has no entry, so a store that has lost an entry would commit records.
  * Before the first verdict on a transaction, the entries are therefore counted. A wrong number

@@ -13,9 +13,10 @@
 /* The effect of that leader's records, committed or not. */
 struct log_proposed {
     uint64_t term, data_seq;
-    uint64_t changed_seq; /* of that leader's last SET for the log */
-    uint64_t end_offset;  /* the offset after data_seq; only valid if data_seq is set */
-    uint64_t wake_us;     /* no timer is due earlier, except timers of the running round */
+    uint64_t changed_seq;  /* of that leader's last SET for the log */
+    uint64_t start_offset; /* the highest one in those records */
+    uint64_t end_offset;   /* the offset after data_seq; only valid if data_seq is set */
+    uint64_t wake_us;      /* no timer is due earlier, except timers of the running round */
     bool is_deleted, has_txns;
     uint8_t policy; /* of that leader's last SET with a policy, plus 1; 0: it has none */
 };

@@ -73,7 +73,7 @@ void log_describe(const struct named_log *log, uint64_t now_ms, replog_log_info 
         .settings = {.retain_ms = s->retain_ms, .retain_bytes = s->retain_bytes, .no_kv = s->no_kv},
         .first_seq = s->first_seq,
         .last_seq = s->end.data_seq,
-        .records = s->end.records - s->dropped.records,
+        .records = s->end.records - max_u64(s->dropped.records, log_state_start_offset(s)),
         .bytes = s->end.bytes - s->dropped.bytes,
         .appended_records = s->end.records,
         .appended_bytes = s->end.bytes,

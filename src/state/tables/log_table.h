@@ -85,10 +85,24 @@ static inline bool log_state_keeps(const struct log_state *s) {
 static inline uint64_t log_state_min_lag_ms(const struct log_state *s) {
     return max_u64(s->topic[TOPIC_MIN_LAG_MS], 1) - 1;
 }
-/* Returns the first offset that Kafka's clients can read. */
+/* Returns the offset before which no reader gets a record. */
 static inline uint64_t log_state_start_offset(const struct log_state *s) {
     return max_u64(topic_has_kept(s->topic) ? 0 : s->dropped.records, s->topic[TOPIC_START_OFFSET]);
 }
+/* Returns true if kept records may lie between that offset and the first block. */
+static inline bool log_state_has_kept(const struct log_state *s) {
+    return log_state_start_offset(s) < s->dropped.records;
+}
+/* Returns true if the first blocks still have records before that offset. */
+static inline bool log_state_hides(const struct log_state *s) {
+    return log_state_start_offset(s) > s->dropped.records;
+}
+
+/* The start offset of a log that hides records, and the lowest position that needs none of them.
+ * Only the blocks show that seq (read_source_find_start). */
+struct log_start {
+    uint64_t offset, seq;
+};
 
 /* Returns the error for a get or a scan in a log with no_kv. */
 replog_status log_state_lacks_view(const struct log_state *s, replog_error *err);
