@@ -30,7 +30,7 @@ if(PROJECT_IS_TOP_LEVEL)
 endif()
 
 if(REPLOG_PROGRAMS)
-  enable_language(CXX) # for RE2; the libraries need only C
+  enable_language(CXX) # for RE2 and single tables of RocksDB; the libraries need only C
 endif()
 include(cmake/dependencies.cmake)
 

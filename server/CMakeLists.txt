@@ -3,7 +3,7 @@ file(GLOB_RECURSE server_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*
 list(REMOVE_ITEM server_sources ${CMAKE_CURRENT_SOURCE_DIR}/main.c
                                 ${CMAKE_CURRENT_SOURCE_DIR}/kafka/patterns/pattern.c)
 
-# The only file of C++. The flags of RE2 must reach no file of C.
+# The flags of RE2 must reach no file of C.
 add_library(replog_regex STATIC kafka/patterns/regex.cc)
 target_include_directories(replog_regex PUBLIC ${PROJECT_SOURCE_DIR})
 target_link_libraries(replog_regex PRIVATE PkgConfig::RE2 replog_options)

@@ -200,12 +200,25 @@ static void fetch(struct merge *m, struct store_op op, bool is_of_start, struct 
     if (status == REPLOG_OK || (status != REPLOG_NOT_FOUND && is_of_start)) put(m, &op);
 }
 
+static void fetch_key(struct slice key, void *user) {
+    struct merge *m = user;
+    struct buffer value = {0};
+    fetch(m,
+          (struct store_op){.type = m->section == sections ? STORE_PUT : STORE_LOG_PUT, .key = key},
+          false, &value);
+    buffer_free(&value);
+}
+
 static void fetch_range(struct merge *m, struct slice from, struct slice to) {
+    const struct store_range range = {.from = from, .to = to, .is_of_logs = m->section != sections};
     struct buffer value = {0};
     for (const struct reader *r = m->j->readers; r < m->j->readers + m->j->n_readers; r++) {
         struct store_scan *scan;
         struct store_op op;
         replog_error err;
+        if (is_source(m, r) && r->store->ops->each_table_key &&
+            !r->store->ops->each_table_key(r->store, &range, fetch_key, m))
+            (void)error_no_memory(&m->failure, "a key");
         if (!r->store || is_source(m, r)) continue;
         replog_status status = begin_scan(m, r, from, to, &scan, &op, &err);
         for (; !status; status = r->store->ops->scan_next(scan, &op, &err))

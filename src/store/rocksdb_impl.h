@@ -125,7 +125,9 @@ bool rocks_has_unlisted_tables(const struct store_rocksdb *r);
 
 /* ---- rocksdb_intact.c */
 
-/* Implements the function of store_ops. */
+/* Both implement the functions of store_ops. */
+bool rocks_each_table_key(struct store *s, const struct store_range *range,
+                          void (*visit)(struct slice key, void *user), void *user);
 replog_status rocks_open_intact(struct store *s, struct slice from, struct slice to,
                                 struct store **intact, replog_error *err);
 /* Opens the store in `dir` with STORE_INTACT_TABLES or STORE_EARLY_TABLES. */

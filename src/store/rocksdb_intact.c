@@ -1,4 +1,4 @@
-/* A second store with the intact tables of a damaged one.
+/* A second store with the intact tables of a damaged one, and the keys of its other tables.
  *
  * An iterator merges all tables, so one damaged block fails it for all keys that the block spans.
  * RocksDB's C interface cannot read a single table. But its repair builds a store from the tables
@@ -16,6 +16,7 @@
 #include "base/error.h"
 #include "disk/disk.h"
 #include "store/rocksdb_impl.h"
+#include "store/rocksdb_table.h"
 
 static int remove_entry(const char *path, const struct stat *st, int kind, struct FTW *walk) {
     (void)st;
@@ -225,4 +226,41 @@ replog_status rocks_open_tables(const char *dir, bool is_early, struct store **i
     replog_status status = is_early ? find_early_end(dir, second.text, &end, err) : REPLOG_OK;
     if (status == REPLOG_OK) status = link_tables(dir, end, second.text, err);
     return finish(second.text, status, true, intact, err);
+}
+
+/* ---- The keys of single tables */
+
+struct visitor {
+    void (*visit)(struct slice key, void *user);
+    void *user;
+};
+
+static void pass_key(struct rocks_key key, void *user) {
+    const struct visitor *v = user;
+    v->visit((struct slice){(const uint8_t *)key.data + 1, key.size_bytes - 1}, v->user);
+}
+
+bool rocks_each_table_key(struct store *s, const struct store_range *range,
+                          void (*visit)(struct slice key, void *user), void *user) {
+    const struct store_rocksdb *r = rocks_of(s);
+    const uint8_t prefix = range->is_of_logs ? PREFIX_LOG : PREFIX_USER;
+    struct buffer from = {0}, to = {0};
+    buffer_u8(&from, prefix);
+    buffer_append(&from, range->from.data, range->from.size_bytes);
+    buffer_u8(&to, (uint8_t)(prefix + !range->to.size_bytes));
+    buffer_append(&to, range->to.data, range->to.size_bytes);
+    const struct slice first = {from.data, from.size_bytes}, end = {to.data, to.size_bytes};
+    struct tables t = list_tables(r->db);
+    bool has_memory = t.items && !from.failed && !to.failed;
+    for (size_t i = 0; has_memory && i < t.n; i++)
+        if (slice_compare(t.items[i].first_key, end) < 0 &&
+            slice_compare(t.items[i].last_key, first) >= 0)
+            rocks_table_each(disk_path(r->dir, rocksdb_livefiles_name(t.files, (int)i)).text,
+                             (struct rocks_key){(const char *)first.data, first.size_bytes},
+                             (struct rocks_key){(const char *)end.data, end.size_bytes}, pass_key,
+                             &(struct visitor){visit, user});
+    free_tables(&t);
+    buffer_free(&from);
+    buffer_free(&to);
+    return has_memory;
 }

@@ -677,6 +677,7 @@ replog_status store_rocksdb_open(const struct store_rocksdb_options *options, st
         .erase = rocks_erase,
         .check = rocks_check,
         .open_intact = rocks_open_intact,
+        .each_table_key = rocks_each_table_key,
         .close = rocks_close,
     };
     uint64_t write_buffer_bytes =

@@ -298,6 +298,25 @@ def test_a_lone_member_loses_only_the_keys_of_a_damaged_block(t: Test) -> None:
     check_content(t, c[1], {**wanted, "keys of ''": got})
 
 
+def test_a_damaged_table_supplies_the_keys_that_a_block_of_another_one_spans(t: Test) -> None:
+    c = filled(t, 1)
+    stop(t, c)  # each stop writes a table
+    c.start().ready()
+    c.cli("append", "--file", "-", stdin=b"old0100x\tspanning\nold0400x\tv\n", call_ms=30000).ok()
+    c.cli("append", "--delete", "old0200").ok()
+    c.cli("truncate", "--upto", c.status()["last_seq"]).ok()
+    wanted = stop(t, c)
+    damage(c[1], "store/*.sst", b"spanning")
+    damage(c[1], "store/*.sst", value_of(wanted, "", b"old0900"))
+    accept(t, c[1])
+    start(t, c[1])
+    got = {key: value for key, value, *_ in content(Logs(t, c[1]))["keys of ''"]}
+    lost = [key for key, value, *_ in wanted["keys of ''"] if got.get(key) != value]
+    sound(len([key for key in lost if b"old0100" < key < b"old0400" and b"x" not in key]) < 15,
+          f"intact keys are lost: {lost}")  # the filter of a table errs for one key in 100
+    sound(b"old0200" not in got, "a deleted key is back")
+
+
 def test_a_store_that_lacks_a_table_supplies_damaged_keys(t: Test) -> None:
     c = filled(t, 2)
     for _ in range(2):  # each stop writes a table

@@ -101,9 +101,12 @@ class Topic:
 
     def __init__(self, k, name):
         self.k, self.name, self.offsets = k, name, []
-        k.try_create(name, retention_ms=-1)  # Kafka reports a timeout, and goes on
+        created = call(k, "CreateTopics", 4, timeout_ms=60_000, topics=[{
+            "name": name, "num_partitions": 1, "replication_factor": 1,
+            "configs": [{"name": "retention.ms", "value": "-1"}]}])
+        equal(created.topics[0].error_code, 0, "the creation")
         wait(lambda: k.offset(name)[0] == 0, 30, "the new topic")
-        self.producer = Producer(k, name)
+        self.producer = Producer(k, name, timeout_ms=600_000)
         wait(lambda: call(k, "FindCoordinator", 2, key=name, key_type=1).error_code == 0
              and self.producer.try_init() == 0, 60, "the producer")
 

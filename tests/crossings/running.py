@@ -26,13 +26,18 @@ def append(client, log, records, **options):
     log.add(records)
 
 
+def start_of(client, log):
+    """Returns the first seq of a new consumer, which cannot begin with kept records."""
+    return log.info(client).first_seq if log.is_compacted else 0
+
+
 class Follower:
     """A reader of replog's client, with a consumer."""
 
     NAME = "follower"
 
     def __init__(self, client, log):
-        log.on(client).create_consumer(self.NAME)
+        log.on(client).create_consumer(self.NAME, next_seq=start_of(client, log))
         log.positions.setdefault(self.NAME, log.first)
         self.log, self.source = log, log.on(client).read(consumer=self.NAME, follow=True)
 
@@ -53,7 +58,8 @@ class Worker:
     NAME = "workers"
 
     def __init__(self, client, log, letters):
-        log.on(client).create_consumer(self.NAME, backoff=[86400], dead_letter=letters.name)
+        log.on(client).create_consumer(self.NAME, next_seq=start_of(client, log), backoff=[86400],
+                                       dead_letter=letters.name)
         log.positions.setdefault(self.NAME, log.first)
         self.client, self.dead = client, []
         self.log, self.letters, self.source = log, letters, log.on(client).work(self.NAME)

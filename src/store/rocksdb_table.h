@@ -1,0 +1,26 @@
+/* rocksdb_table.h: reads a single table, which RocksDB's C interface cannot do. */
+#ifndef STORE_ROCKSDB_TABLE_H
+#define STORE_ROCKSDB_TABLE_H
+
+#include <stddef.h>
+
+#ifdef __cplusplus
+extern "C" {
+#endif
+
+struct rocks_key {
+    const char *data;
+    size_t size_bytes;
+};
+
+/* Passes the keys with a value from `first` on and before `end`, in no order, and perhaps twice.
+ * Leaves out those from the first to the last damaged block of that range, and all of them if the
+ * table does not open or memory runs out. */
+void rocks_table_each(const char *path, struct rocks_key first, struct rocks_key end,
+                      void (*visit)(struct rocks_key key, void *user), void *user);
+
+#ifdef __cplusplus
+}
+#endif
+
+#endif
