@@ -23,8 +23,9 @@ const badges = (t) => [
   t.policy.startsWith("compact") && badge("compacted"),
   t.policy === "groups" && badge("internal")];
 
-/** Compaction leaves gaps between the offsets. @param {Row} t */
-const records = (t) => `${t.policy.startsWith("compact") && t.records ? "≤ " : ""}${count(t.records)}`;
+/** Compaction leaves gaps between the offsets. The total has no policy. @param {Row} t */
+const records = (t) =>
+  `${t.policy?.startsWith("compact") && t.records ? "≤ " : ""}${count(t.records)}`;
 
 /** @param {Row} t */
 function retention({ policy, retain_bytes: size, retain_ms: age, partitions }) {
