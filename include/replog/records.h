@@ -124,7 +124,7 @@ replog_status replog_producer_delete_with(replog_producer *producer, const void 
 
 /* A reader also returns the kept records of a compacted partition: the last record of each key
  * before its first seq. They have the seq 0, and each ends a batch. One with an event time may have
- * the time_us 0. They do not move the position. A read with to_seq or markers fails with
+ * the time_us 0. A position may repeat them. A read with to_seq or markers fails with
  * OUT_OF_RANGE where it would need them, unless it has the option omits_kept.
  *
  * This function demands them of a new reader, before replog_reader_next. INVALID_ARGUMENT: the

@@ -11,7 +11,8 @@ void detour_begin_locked(struct call_context *p, uint64_t next_seq, uint64_t now
     if (!(p->entry->method->flags & METHOD_FOLLOWS) ||
         read_decode_request(p->message, p->size_bytes, &ask, NULL) != REPLOG_OK)
         return;
-    if (ask.kept) return; /* no seq continues such a read, so its client has to do that */
+    d->is_by_offset = ask.kept && !next_seq && !d->next_seq;
+    if (d->is_by_offset) return;
     if (next_seq) d->next_seq = next_seq;
     d->follows = ask.follow;
     d->seeks_time = ask.since_us && !d->next_seq;
@@ -23,7 +24,7 @@ void detour_note_reply_locked(struct call_context *p, struct slice reply) {
     struct detour *d = &p->detour;
     struct read_summary got = read_decode_summary(reply);
     if (got.has_records) d->seeks_time = false;
-    if (got.next_seq && !d->seeks_time) d->next_seq = got.next_seq;
+    if (got.next_seq && !d->seeks_time && !d->is_by_offset) d->next_seq = got.next_seq;
     if (got.log_id) atomic_store(&d->log_id, got.log_id);
     p->give_up_ms = 0; /* the wait for a leader begins again at the next break */
 }

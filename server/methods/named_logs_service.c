@@ -243,15 +243,24 @@ static void measure_holds(struct replica *r, struct listed *logs, size_t n) {
     }
 }
 
-/* Adds the size of the keys, the lateness of the timers, and the lag. Moves first_seq past deleted
- * records; if that fails, the list still works, and a read from there fails. */
-static replog_status measure(struct replica *r, struct listed *l, replog_error *err) {
+/* Moves first_seq past deleted records. Only a list for that very log waits for the archive. After
+ * an error the list still works, and a read from first_seq fails. Returns false if it has to wait. */
+static bool find_start(struct replica *r, struct listed *l, const char *prefix, replog_error *err) {
     const struct log_state *log = &l->log;
     struct log_start start;
-    if (log_state_hides(log) && !read_source_find_start(r, log->name, log->id, &start, err)) {
-        l->info.first_seq = start.seq;
-        l->info.records = log->end.records - min_u64(start.offset, log->end.records);
-    }
+    if (!log_state_hides(log) ||
+        (log_state_is_archived(log, 0) && strcmp(l->info.name, prefix) != 0))
+        return true;
+    if (read_source_find_start(r, log->name, log->id, &start, err))
+        return replog_error_cause(err) != CAUSE_START_UNKNOWN;
+    l->info.first_seq = start.seq;
+    l->info.records = log->end.records - min_u64(start.offset, log->end.records); /* may be newer */
+    return true;
+}
+
+/* Adds the size of the keys, the lateness of the timers, and the lag. */
+static replog_status measure(struct replica *r, struct listed *l, replog_error *err) {
+    const struct log_state *log = &l->log;
     if (log_state_may_have_keys(log)) l->info.key_bytes = replica_key_bytes(r, log->id);
     replog_status status = log_figures_late_ms(r, log, l->time_us, &l->timers.late_ms, err);
     if (status != REPLOG_OK) return status;
@@ -267,7 +276,8 @@ static void measure_all(struct task *task) {
     replog_error err;
     measure_holds(u->s->replica, logs, n < limit ? n : limit);
     for (size_t i = 0; i < n && i < limit; i++) {
-        if (measure(u->s->replica, &logs[i], &err) != REPLOG_OK) {
+        if (!find_start(u->s->replica, &logs[i], listing->request.prefix, &err) ||
+            measure(u->s->replica, &logs[i], &err) != REPLOG_OK) {
             buffer_free(&out);
             unary_fail(u, &err);
             return;

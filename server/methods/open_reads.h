@@ -27,6 +27,7 @@ struct read {
     uint64_t index_seq, index_leader;
     replog_error index_error; /* not OK: the request for a read index failed */
     struct consumer position; /* of the consumer; name empty: there is none */
+    uint64_t old_seq;         /* the records up to here are certainly older than since_us */
     uint64_t position_seq;    /* the commit seq as of which it was found */
 
     /* from here on: only used by the worker that runs the task */

@@ -5,7 +5,6 @@
 #include "base/error.h"
 #include "server/call/calls.h"
 #include "server/methods/services.h"
-#include "state/compaction/compaction.h"
 
 bool read_needs_index(const struct server *s, const struct read_request *ask) {
     if (ask->local) return false;
@@ -47,30 +46,16 @@ replog_status read_check_large(const struct read_outlet *o, const struct source_
                : REPLOG_OK;
 }
 
-/* Returns the time of a kept record, which has lost that of its append if it has an event time. */
-static uint64_t time_us_of(const struct source_block *b) {
-    replog_record r = {0};
-    (void)block_read_record(b->bytes + BLOCK_HEADER_BYTES, &r);
-    int64_t event_ms = block_extras_of(&r).time_ms;
-    if (b->header.timestamp_us || event_ms < 0) return b->header.timestamp_us;
-    return min_u64((uint64_t)event_ms, UINT64_MAX / 1000) * 1000;
-}
-
 replog_status read_find_kept_time(struct read_source *source, uint64_t since_us,
                                   size_t search_bytes, uint64_t *offset, bool *is_found,
                                   replog_error *err) {
     struct source_block b = {0};
-    struct store *store;
-    uint64_t since_ms = since_us / 1000;
-    replog_status status = replica_find_store(source->replica, &store, err);
-    if (!status)
-        status = compaction_skip_earlier(store, &source->log, (int64_t)since_ms, offset, err);
-    if (!status) status = read_source_open_kept(source, *offset, err);
+    replog_status status = read_source_open_kept(source, *offset, err);
     for (size_t bytes = 0; !status && !*is_found && bytes < search_bytes &&
                            !(status = read_source_next_kept(source, &b, err)) && !b.is_end;
          bytes += b.header.length) {
         if (b.offset < *offset) continue;
-        *is_found = time_us_of(&b) / 1000 >= since_ms;
+        *is_found = !b.header.timestamp_us || b.header.timestamp_us / 1000 >= since_us / 1000;
         *offset = b.offset + !*is_found;
     }
     if (b.is_end) *offset = max_u64(*offset, source->kept.end_offset);
@@ -93,6 +78,12 @@ replog_status read_gather_kept(struct read_source *source, struct read_outlet *o
     while (!status && chunk->size_bytes < share_bytes && searched_bytes < search_bytes &&
            !(status = read_source_next_kept(source, &b, err)) && !b.is_end) {
         if (b.offset < *offset) continue;
+        /* The first reply has only a position. Without one, a reader that resumed would begin again,
+         * and not notice that records were deleted meanwhile. */
+        if (!o->next_seq) {
+            o->next_seq = max_u64(source->kept.seq, 1);
+            break;
+        }
         const struct block_header one = {.flags = BLOCK_LARGE, .n_records = 1, .first_seq = 1};
         if (read_find_large(b.bytes, &one, &o->ask, 1, 1)) {
             status = server_lacks_large("offset", b.offset, err);
@@ -102,6 +93,7 @@ replog_status read_gather_kept(struct read_source *source, struct read_outlet *o
                                           b.header.timestamp_us, &o->ask);
         searched_bytes += b.header.length;
         *offset = b.offset + 1;
+        o->next_seq = max_u64(o->next_seq, source->kept.seq);
     }
     if (b.is_end) *offset = max_u64(*offset, source->kept.end_offset);
     read_source_pause(source);

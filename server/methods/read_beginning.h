@@ -16,13 +16,14 @@ replog_status read_check_consumer(const char *name, const struct consumer *posit
                                   struct log_bounds bounds, replog_error *err);
 
 /* Adds about share_bytes of the kept records from o->ask.from_offset on to `chunk`, and moves that
- * offset past them, also after an error. Skips up to search_bytes without the key prefix. Needs
+ * offset past them, also after an error. Raises o->next_seq to a position that misses none of the
+ * later ones. Skips up to search_bytes without the key prefix. Needs
  * read_source_is_kept, and pauses the source. Waits for the disk. */
 replog_status read_gather_kept(struct read_source *source, struct read_outlet *o,
                                size_t share_bytes, size_t search_bytes, struct buffer *chunk,
                                replog_error *err);
-/* Moves *offset towards the first kept record of that millisecond or later, and sets *is_found at
- * it. Reads about search_bytes. Otherwise like read_gather_kept. */
+/* Moves *offset towards the first kept record that may be from that millisecond or later, and sets
+ * *is_found at it. Reads about search_bytes. Otherwise like read_gather_kept. */
 replog_status read_find_kept_time(struct read_source *source, uint64_t since_us,
                                   size_t search_bytes, uint64_t *offset, bool *is_found,
                                   replog_error *err);

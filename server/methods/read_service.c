@@ -87,8 +87,8 @@ static enum run_result refer_to_kept(struct read *r, uint64_t offset) {
     (void)snprintf(
         text, sizeof text,
         "log %s is compacted, and this read would omit its kept records: read from offset %" PRIu64
-        " with the option kept, or begin at seq %" PRIu64,
-        r->source.log.name, offset, r->source.log.first_seq);
+        " with the option kept, and without markers or an end; or set kept to false (--no-kept)",
+        r->source.log.name, offset);
     return finish(r, REPLOG_OUT_OF_RANGE, (struct cause){REPLOG_CAUSE_TRUNCATED, offset + 1}, text);
 }
 
@@ -99,6 +99,10 @@ static enum run_result check_kept(struct read *r) {
     bool is_found = !since_us;
     replog_error err;
     replog_status status = read_source_begin(&r->source, log->id, &err);
+    if (!status && r->old_seq && !r->checked_offset && log_state_has_kept(log))
+        status = read_source_find_kept(&r->source, r->old_seq + 1, &r->checked_offset, &err);
+    if (status == REPLOG_NOT_FOUND && r->checked_offset < log_state_start_offset(log))
+        status = REPLOG_OK;
     r->checked_offset = max_u64(r->checked_offset, log_state_start_offset(log));
     if (!status && since_us && read_source_is_kept(&r->source, r->checked_offset))
         status = read_find_kept_time(&r->source, since_us, SEARCHED_BYTES, &r->checked_offset,
@@ -127,9 +131,16 @@ static enum run_result below_log(struct read *r, const char *what) {
         if (status == REPLOG_OK) return refer_to_kept(r, offset);
         if (status != REPLOG_NOT_FOUND) return finish(r, status, cause_of_error(&err), err.text);
     }
-    if (log_state_hides(log))
-        return out_of_range(r, CAUSE(TRUNCATED), what, seq,
-                            "among the deleted records before offset", log_state_start_offset(log));
+    if (log_state_hides(log) || (log_state_has_kept(log) && !ask->omits_kept && !r->consumer[0])) {
+        char text[300];
+        (void)snprintf(
+            text, sizeof text,
+            "%s %" PRIu64 " may need records that were deleted: the log begins at offset %" PRIu64
+            "%s",
+            what, seq, log_state_start_offset(log),
+            r->consumer[0] ? ". Seek the consumer to the first seq in 'replog log list'" : "");
+        return finish(r, REPLOG_OUT_OF_RANGE, CAUSE(TRUNCATED), text);
+    }
     return out_of_range(r, CAUSE(TRUNCATED), what, seq, "below the first seq of the log,",
                         r->source.bounds.first_seq);
 }
@@ -176,11 +187,12 @@ static bool send_chunk(struct read *r, size_t share_bytes);
 static enum run_result send_kept(struct read *r, size_t share_bytes) {
     struct read_outlet *o = &r->live.out;
     replog_error err;
-    o->ask.has_from_offset = true;
     scope_bind(o->call, r->source.log.id);
     replog_status status =
         read_gather_kept(&r->source, o, share_bytes, SEARCHED_BYTES, &r->chunk, &err);
-    bool has_room = !(r->chunk.size_bytes || r->chunk.failed) || send_chunk(r, share_bytes);
+    bool is_due = r->chunk.size_bytes || r->chunk.failed || o->sent_seq != o->next_seq;
+    o->ask.has_from_offset |= status != REPLOG_ABORTED;
+    bool has_room = !is_due || send_chunk(r, share_bytes);
     if (status && status != REPLOG_ABORTED)
         return finish(r, status, cause_of_error(&err), err.text);
     return has_room ? RUN_AGAIN : RUN_PARK;
@@ -518,6 +530,11 @@ static void index_done(struct replica_request *request, const struct replica_rep
         /* The position of a consumer is that of commit_seq, and may lie above the index. */
         r->position_seq = reply->read_index.commit_seq;
         r->index_seq = r->consumer[0] && !is_named ? r->position_seq : reply->read_index.seq;
+        uint64_t since_us = r->live.out.ask.since_us, now_us = reply->read_index.time_us;
+        if (since_us && !r->old_seq)
+            r->old_seq =
+                ages_find(reply->read_index.ages, (now_us - min_u64(since_us, now_us)) / 1000 + 1,
+                          reply->read_index.now_ms);
         const struct consumer *consumer =
             log_table_find_consumer(reply->read_index.logs, r->live.out.ask.log, r->consumer);
         if (consumer) r->position = *consumer;

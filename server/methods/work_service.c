@@ -206,6 +206,7 @@ static void letters_returned(struct replica_request *request, const struct repli
 static void read_letters(struct task *task) {
     struct unary *u = unary_of_task(task);
     struct job_fetch *f = &letters_of(u)->fetch;
+    f->omits_deleted = true;
     if (!replica_read_jobs(u->s->replica, f) && rpc_call_is_open(u->call)) {
         read_workers_push_later(replica_read_workers(u->s->replica, READ_BULK), task, ARCHIVE_MS);
         return;

@@ -228,6 +228,11 @@ replog_status settings_check(const struct settings *s, const struct settings *be
         s->values[SETTING_VIEW] != !before->lacks_view)
         return REFUSE(TOPIC_VIEW_SETTING
                       " cannot change in a compacted topic: create another topic");
+    bool has_view = before && (before->has_kept ? !before->lacks_view : before->is_plain);
+    if (policy == (COMPACTS | DELETES) && settings_has(s->changed & s->own, SETTING_VIEW) &&
+        s->values[SETTING_VIEW] && !has_view)
+        return REFUSE(
+            "only the policy compact builds a view: create the topic with that, and then set compact,delete");
     if (policy == old || policy == COMPACTS || (policy && old)) return REPLOG_OK;
     return REFUSE("cleanup.policy cannot change to or from an empty list: %s",
                   old ? "set retention.ms=-1" : "create another topic");

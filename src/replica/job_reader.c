@@ -134,6 +134,7 @@ static replog_status take_new(struct walk *w, const struct source_block *b) {
     replog_record r;
     while (b->bytes && block_next(b->bytes, &b->header, &at, &r) && r.op != REPLOG_OP_COMMIT) {
         if (r.seq < f->next_seq) continue;
+        if (f->omits_deleted && r.seq < read_source_shown_seq(&w->source, b)) continue;
         f->next_seq = r.seq;
         if (f->kind == FETCH_FIND && r.seq > f->from_seq) return REPLOG_OK;
         if (f->n_new == f->max_new || w->record_bytes >= RECORD_BYTES) return REPLOG_OK;

@@ -39,6 +39,7 @@ struct read_source {
         struct kept_entry entry;
         struct kept_list records; /* of that entry */
         size_t n_returned;
+        uint64_t seq; /* that the last returned record had; 0: it is unknown */
         struct buffer block;
         uint64_t read_bytes; /* of all slabs, as they are stored */
     } kept;
@@ -71,7 +72,8 @@ replog_status read_source_find_record(struct read_source *s, uint64_t offset, ui
                                       replog_error *err);
 /* Raises *seq to the block, or the piece in the archive, that has the last deleted record. */
 replog_status read_source_near_start(struct read_source *s, uint64_t *seq, replog_error *err);
-/* Finds the start of a named log in this member's store. id 0: any. Needs no source. */
+/* Finds the start of a named log in this member's store. id 0: any. Needs no source. Has the cause
+ * CAUSE_START_UNKNOWN while a piece is on its way from the archive. */
 replog_status read_source_find_start(struct replica *r, const char *name, uint64_t id,
                                      struct log_start *start, replog_error *err);
 

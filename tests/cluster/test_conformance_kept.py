@@ -42,12 +42,12 @@ def a_reader_gets_the_kept_records_unless_it_omits_them(t: Test, connect: Connec
               f"all records with {options}")
         equal(client.value("omitted"), (0,), "the omission")
     later, saved = [(b"y", 3), (b"z", 4)], {"cluster": cluster, "from": position}
-    for options in {"offset": 3}, {"since": 8000}, saved:
+    for options in {"offset": 3}, saved:
         equal(offsets(read(client, **options)), later, f"a read with {options}")
     equal(offsets(read(client, prefix=b"y")), [(b"y", 3)], "a read with a prefix")
-    for options, wanted in ({}, 0), (saved, position):
-        equal(len(read(client, count=1, **options)), 1, "a read with a count")
-        equal(client.value("position")[1], wanted, "the position among kept records")
+    equal(offsets(read(client, offset=3, count=1)), later[:1], "a read with a count")
+    resumed = {"cluster": cluster, "from": client.value("position")[1]}
+    equal(offsets(read(client, **resumed))[-2:], later, "a read from a position among kept records")
 
     equal(client.status("create-consumer", "c", 0), "FAILED_PRECONDITION", "a new consumer")
     c.cli("--log", "a", "consumer", "create", "c", "--from", seq).ok()
@@ -76,6 +76,30 @@ def a_compaction_passes_a_reader_that_began_at_a_seq(t: Test, connect: Connect) 
     compact(c, writer, [(b"gone", 1), (b"x", 2), (b"z", 3)])
     appended(writer, put(b"last"))
     equal(offsets(client.rows("next", 3)), [(b"x", 2), (b"z", 3), (b"last", 4)], "the later ones")
+    client.close()
+    writer.close()
+
+
+@for_each_language
+def a_position_fails_only_if_it_needs_deleted_records(t: Test, connect: Connect) -> None:
+    k = connect_kafka(c := kafka_cluster(t)).create("a", cleanup_policy="compact,delete")
+    client, writer = on_topic(connect(c.endpoints)), on_topic(connect(c.endpoints))
+    appended(writer, put(b"x"), put(b"y"), put(b"z"))
+    compact(c, writer, [(b"x", 0), (b"y", 1), (b"z", 2)])
+    read(writer, count=1)
+    cluster, among_kept = writer.value("position")
+    seq = appended(writer, put(b"other"), put(b"other"))
+    client.call("open", follow=1, prefix=b"x")
+    equal(offsets(client.rows("next", 1)), [(b"x", 0)], "the first record")
+    wait(lambda: not client.rows("poll", 100) and client.value("position")[1] > seq + 1, 20,
+         "a position after the other records")
+    equal(k.cut("a", 4), (0, 4), "DeleteRecords")
+    writer.call("open", cluster=cluster, **{"from": among_kept})
+    equal(writer.status("next", 1), "OUT_OF_RANGE", "a position before deleted records")
+    c[1].kill()
+    c.start().ready()
+    appended(writer, put(b"x"))
+    equal(offsets(client.rows("next", 1)), [(b"x", 5)], "the record after a restart")
     client.close()
     writer.close()
 

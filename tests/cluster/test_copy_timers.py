@@ -65,7 +65,7 @@ def timers(logs):
 def records(logs):
     """Omits the event times that a copy adds. Those of the tests are negative."""
     return [(r.op, r.key, r.value, [(h.name, h.value, h.null_value) for h in r.headers],
-             min(r.event_time_ms, 0)) for r in logs.read("a")]
+             min(r.event_time_ms, 0)) for r in logs.read("a", kept=False)]
 
 
 def keys(logs):

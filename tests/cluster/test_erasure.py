@@ -84,7 +84,7 @@ def test_a_value_that_compaction_has_removed_is_erased(t):
         return [r.get("value") for r in c.cli("topic", "consume", "users").ok().json]
 
     c.cli("topic", "produce", "users", "ann", value.decode()).ok()
-    wait(lambda: not c.read("--log", "users"), 60, "compaction keeps the record")
+    wait(lambda: not c.read("--log", "users", "--no-kept"), 60, "compaction keeps the record")
     c.cli("checkpoint").ok()
     c.cli("topic", "produce", "users", "ann", "other").ok()
     wait(lambda: values() == ["other"], 120, "compaction removes the old value", 0.5)

@@ -2,6 +2,7 @@
 
 import collections
 import random
+import time
 
 import pytest
 
@@ -9,6 +10,7 @@ import kafka_wire as wire
 from comparison import broker
 from harness import becomes, equal, sound, wait
 from kafka_clusters import connect, kafka_cluster
+from kafka_epochs import one
 from kafka_messages import call
 from kafka_transactions import Producer, read_isolated
 from kafka_wire import EARLIEST, Record
@@ -90,7 +92,51 @@ def test_a_client_that_has_not_asked_for_kept_records_gets_an_error(t):
     for fields in {}, {"since_us": 1}:
         with pytest.raises(Exception, match="kept records: read from offset 0"):
             logs.read("a", **fields)
-    equal(logs.read("a", since_us=(wire.PAST + 1) * 1000), [], "a read since a later time")
+    later_us = time.time_ns() // 1000
+    equal(logs.read("a", since_us=later_us + 10**7), [], "a read since a later time")
+
+
+def test_a_time_is_that_of_the_append_also_among_kept_records(t):
+    k = connect(c := kafka_cluster(t)).create("a", cleanup_policy="compact", max_compaction_lag_ms=1)
+    k.write("a", [Record(b"early", b"v", offset=0)])
+    time.sleep(3)  # a member notes the age of its records once a second
+    since_us = time.time_ns() // 1000
+    k.write("a", [Record(b"late", b"v", offset=1)])  # with an event time of long ago
+    becomes(lambda: c.cli("log", "list", "a").ok().json[0]["records"], 0, 20, "the trim")
+    equal(offsets(c, "--since", since_us), [1], "the records since then")
+
+
+def test_views_and_copies_lack_the_records_of_a_cut_batch(t):
+    k = connect(c := kafka_cluster(t)).create("a", cleanup_policy="compact")
+    c.cli("log", "create", "plain").ok()
+    k.create("viewless", cleanup_policy="compact,delete")
+    equal(k.set("a", cleanup_policy="compact,delete"), 0, "the change")
+    equal(k.set("viewless", replog_kv_view="true"), wire.INVALID_CONFIG, "a view that is not built")
+    for name in "a", "viewless", "plain":
+        k.write(name, [Record(b"k%d" % i, b"v", offset=i) for i in range(4)])
+        k.write(name, [Record(b"k4", b"v", offset=4)])
+        equal(k.cut(name, 2), (0, 2), "DeleteRecords")
+        c.cli("topic", "copy", f"{name}2", "--from", c.endpoints, "--from-topic", name,
+              timeout=90).ok()
+        equal([(r["offset"], r["key"]) for r in on(c, "read", log=f"{name}2").ok().json],
+              [(2, "k2"), (3, "k3"), (4, "k4")], f"the copy of {name}")
+    for name in "a", "a2":
+        becomes(lambda: [x["key"] for x in on(c, "scan", log=name).ok().json[:-1]],
+                ["k2", "k3", "k4"], 20, f"the keys of {name}")
+
+
+def test_a_deleted_dead_letter_does_not_return(t):
+    k = connect(c := kafka_cluster(t)).create("a").create("dead")
+    on(c, "consumer", "create", "queue", "--shared", "--attempts", 1, "--dead-letter", "dead").ok()
+    k.write("a", [Record(b"k", b"v", offset=i) for i in range(3)])
+    logs = Logs(t, c[1])
+    failed = [logs.pb.Lease(seq=job.record.seq, token=job.token)
+              for job in logs("Work", log="a", consumer="queue", take=3, wait_ms=5000).jobs]
+    logs("Work", log="a", consumer="queue", release=failed)
+    becomes(lambda: k.offset("dead"), (0, 3), 20, "the letters")
+    equal(k.cut("dead", 2), (0, 2), "DeleteRecords")
+    on(c, "consumer", "retry", "queue", "--dead-letters").ok()
+    equal(len(logs("Work", log="a", consumer="queue", take=3, wait_ms=5000).jobs), 1, "the jobs")
 
 
 # ---- Random histories
@@ -122,9 +168,10 @@ class Topic:
         return error
 
     def fetch(self, offset):
-        return call(self.k, "Fetch", 12, replica_id=-1, isolation_level=1, topics=[{
-            "name": self.name, "partitions": [{"fetch_offset": offset, "partition_max_bytes": 1}]}]
-        ).responses[0].partitions[0]
+        return call(self.k, "Fetch", 12, replica_id=-1, isolation_level=1, max_bytes=1, session_epoch=-1,
+                    topics=one(self.name, current_leader_epoch=-1, last_fetched_epoch=-1,
+                               fetch_offset=offset, partition_max_bytes=1)
+                    ).responses[0].partitions[0]
 
     def cut(self, index):
         return self.k.cut(self.name, self.offsets[index])[0]

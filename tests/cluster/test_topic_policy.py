@@ -77,14 +77,14 @@ def test_dropped_records_stay_deleted_also_in_a_copy(t):
 
 
 def test_deleted_records_go_before_the_change(t):
-    c = kafka_cluster(t)
+    c = kafka_cluster(t, 3, calm=True)
     k = connect(c).create("a")
-    c.cli("--log", "a", "consumer", "create", "holder", "--hold").ok()
     write(k, "a", "old=1")
     k.write("a", [Record(b"new", b"1", offset=1)])
+    (absent := c.others(c.leader())[0]).kill()  # it holds back the truncation
     equal(k.cut("a", 1), (0, 1), "DeleteRecords")
     c.cli("topic", "set", "a", *COMPACT).fails("deleted records")
-    c.cli("--log", "a", "consumer", "delete", "holder").ok()
+    absent.start()
     wait(lambda: c.cli("topic", "set", "a", *COMPACT).rc == 0, 30, "the change", 0.5)
     equal(pairs(c, "a"), {"new": "1"}, "the view")
 

@@ -87,7 +87,7 @@ def a_timeout_names_the_transaction(t, open_client):
         check(text.startswith("error DEADLINE_EXCEEDED") and NAMED in text, f"{call}: {text}")
         check(1 < (time.monotonic() - began) / SLOW < 6, f"{call} ignores its timeout")
         equal(client.value("cause"), ("open-transaction",), "the cause")
-    for items in ([("put", b"k", b"v"), ("if", b"", 0)], ["put:x6b:x,ttl=9000"]):
+    for items in ([("put", b"k", b"v"), ("if", b"k", 0)], ["put:x6b:x,ttl=9000"]):
         client.call("submit", *items)
         (result,) = client.rows("results")
         check(result[0] == "FAILED_PRECONDITION" and "transactions," in result, f"{result}")

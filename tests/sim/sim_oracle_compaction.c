@@ -201,8 +201,7 @@ bool oracle_keeps_expired(const struct oracle *o, const struct oracle_log *log) 
         if (is_kept(log, offset) && (is_brief || offset < log->start_offset)) return true;
     for (unsigned i = 0; oracle_keeps(log) && i < ORACLE_MAX_KEYS; i++) {
         const struct oracle_key *k = &log->keys[i];
-        if (log->key_content[i] && k->n &&
-            offset_of(log, &k->writes[k->n - 1]) < min_u64(log->start_offset, log->kept_offset))
+        if (log->key_content[i] && k->n && offset_of(log, &k->writes[k->n - 1]) < log->start_offset)
             return true;
     }
     return false;

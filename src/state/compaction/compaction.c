@@ -718,8 +718,8 @@ replog_status compaction_export(struct store *store, const struct log_state *log
                                 replog_error *err) {
     struct kept_list list = {0};
     uint64_t end_offset = log->dropped.records;
+    *offset = max_u64(*offset, log_state_start_offset(log));
     if (*offset >= end_offset) return REPLOG_OK;
-    *offset = max_u64(*offset, min_u64(log_state_start_offset(log), end_offset));
     replog_status status = read_page(store, log->id, *offset, &end_offset, max_bytes, &list, err);
     if (status == REPLOG_OK && marks_replaced && !log->no_kv)
         status = compaction_find_replacements(store, log, NULL, &list, err);

@@ -1,5 +1,7 @@
 #include "state/compaction/kept_expiry.h"
 
+#include "state/entries/visibility.h"
+
 struct kept_expiry kept_expiry_begin(const struct log_state *log, uint64_t old_seq,
                                      uint64_t retain_bytes) {
     uint64_t end_offset = log->dropped.records, start_offset = log_state_start_offset(log);
@@ -90,11 +92,55 @@ static replog_status run_phase(struct store *store, const struct log_state *log,
     return kept->failed || keys->failed ? kept_no_memory(err) : status;
 }
 
+/* Lists the keys of a block whose newest records lie before the start offset. */
+static replog_status hide_block(struct store *store, const struct log_state *log,
+                                const struct history_block *b, struct kept_list *list,
+                                struct buffer *keys, replog_error *err) {
+    replog_status status = kept_list_add_block(list, b->bytes, b->header, b->before.records, err);
+    if (status == REPLOG_DATA_LOSS && replog_error_cause(err) == CAUSE_UNDECODABLE)
+        return REPLOG_OK;
+    if (!status) status = compaction_find_replacements(store, log, NULL, list, err);
+    for (size_t i = 0; !status && i < list->n; i++)
+        if (list->items[i].offset < log_state_start_offset(log))
+            compaction_list_key(log, list, i, keys);
+    return status;
+}
+
+/* Visits the blocks before the start offset, of which a trim leaves the last one. Otherwise like
+ * run_phase. */
+static replog_status run_hiding(struct store *store, const struct log_state *log,
+                                struct kept_expiry *x, struct compaction_budget *budget,
+                                struct buffer *keys, replog_error *err) {
+    struct history_place place;
+    struct decided_cursor cursor;
+    struct history_block b;
+    struct kept_list list = {0};
+    bool is_aborted;
+    x->offset = max_u64(x->offset, log->dropped.records);
+    if (log->no_kv || x->offset >= log_state_start_offset(log)) return REPLOG_NOT_FOUND;
+    replog_status status = history_find(store, log, HISTORY_BY_COUNT, x->offset, &place, err);
+    if (status) return status;
+    status = decided_open(&cursor, store, log, place.seq, err);
+    while (!status && budget->read_bytes > 0 && keys->size_bytes < budget->kept_bytes &&
+           !(status = decided_next(&cursor, &b, &is_aborted, err))) {
+        if (!is_aborted) status = hide_block(store, log, &b, &list, keys, err);
+        x->offset = b.before.records + block_data_count(&b.header);
+        budget->read_bytes -= min_u64(budget->read_bytes, b.header.length + kept_list_bytes(&list));
+        kept_list_clear(&list);
+        if (!status && x->offset >= log_state_start_offset(log)) status = REPLOG_NOT_FOUND;
+    }
+    decided_close(&cursor);
+    kept_list_free(&list);
+    return keys->failed ? kept_no_memory(err) : status;
+}
+
 replog_status kept_expiry_continue(struct store *store, const struct log_state *log,
                                    struct kept_expiry *x, struct compaction_budget budget,
                                    struct buffer *kept, struct buffer *keys, replog_error *err) {
     for (; x->phase != KEPT_DONE; x->phase++, x->offset = 0) {
-        replog_status status = run_phase(store, log, x, &budget, kept, keys, err);
+        replog_status status = x->phase == KEPT_HIDES
+                                   ? run_hiding(store, log, x, &budget, keys, err)
+                                   : run_phase(store, log, x, &budget, kept, keys, err);
         if (status != REPLOG_NOT_FOUND) return status;
     }
     return REPLOG_OK;

@@ -4,14 +4,15 @@
  * An expiry first finds the new start offset: by size in whole entries, and by age in single
  * records. Its steps then list the removals of the entries before that offset, and the keys whose
  * newest records these have. The leader appends an EXPIRE record with the offset and the keys
- * before each KEEP. So a reader gets an error, and passes no removed record. Thread-safe. */
+ * before each KEEP. So a reader gets an error, and passes no removed record. The last phase lists
+ * the keys of the records that DeleteRecords has hidden in the blocks. Thread-safe. */
 #ifndef STATE_COMPACTION_KEPT_EXPIRY_H
 #define STATE_COMPACTION_KEPT_EXPIRY_H
 
 #include "state/compaction/compaction.h"
 
 struct kept_expiry {
-    enum { KEPT_NONE, KEPT_MEASURES, KEPT_FINDS, KEPT_REMOVES, KEPT_DONE } phase;
+    enum { KEPT_NONE, KEPT_MEASURES, KEPT_FINDS, KEPT_REMOVES, KEPT_HIDES, KEPT_DONE } phase;
     uint64_t offset;     /* at which the phase continues */
     uint64_t end_offset; /* of the log's first block when the expiry began */
     uint64_t old_seq;    /* the records up to here exceed the age */

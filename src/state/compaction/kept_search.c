@@ -8,12 +8,16 @@ struct search {
     uint64_t low;  /* all records before this offset precede the position; 0: none is known to */
     uint64_t high; /* the search ignores the offsets from here on */
     struct kept_list list;
+    uint64_t own_offset; /* of the only record with `seq`; UINT64_MAX: none is known */
 };
 
 /* Raises `low` past the earlier records of an entry. Returns true if it has a later one. */
 static bool has_later(struct search *s) {
     for (const struct kept_item *k = s->list.items; k < s->list.items + s->list.n; k++) {
         uint64_t most_seq = k->seq ? k->seq : k->noted_seq;
+        /* The records of an IMPORT share its seq. */
+        bool is_shared = k + 1 < s->list.items + s->list.n && k[1].seq == k->seq;
+        if (k->seq == s->seq) s->own_offset = is_shared ? UINT64_MAX : k->offset;
         if (k->seq >= s->seq) return true;
         if (most_seq && most_seq < s->seq) s->low = max_u64(s->low, k->offset + 1);
     }
@@ -39,10 +43,16 @@ static replog_status probe(struct search *s, uint64_t offset, replog_error *err)
 
 replog_status kept_search(struct store *store, const struct log_state *log, uint64_t seq,
                           uint64_t *offset, replog_error *err) {
-    struct search s = {.store = store, .log_id = log->id, .seq = seq, .high = log->dropped.records};
+    struct search s = {.store = store,
+                       .log_id = log->id,
+                       .seq = seq,
+                       .high = log->dropped.records,
+                       .own_offset = UINT64_MAX};
     replog_status status = REPLOG_OK;
     while (!status && s.low < s.high) status = probe(&s, s.low + (s.high - s.low) / 2, err);
     kept_list_free(&s.list);
+    uint64_t start_offset = log_state_start_offset(log);
     *offset = min_u64(s.low, log->dropped.records);
-    return !status && *offset < log_state_start_offset(log) ? REPLOG_NOT_FOUND : status;
+    if (*offset < start_offset && s.own_offset != UINT64_MAX) *offset = s.own_offset;
+    return !status && *offset < start_offset ? REPLOG_NOT_FOUND : status;
 }

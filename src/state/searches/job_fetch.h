@@ -49,6 +49,7 @@ struct job_fetch {
     unsigned n_seqs;
     uint64_t returned_seq; /* `seqs` up to this one may have a letter, which replaces the record */
     size_t max_new;
+    bool omits_deleted; /* passes the records before the start offset, which no job has held */
     /* Results. A fetch reads a limited amount, and may therefore have only the first records. The
      * owner of the struct frees `jobs` and `records`, also after an error. */
     bool has_aborted; /* the fetch has passed records of an aborted transaction */

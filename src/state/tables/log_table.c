@@ -73,7 +73,7 @@ void log_describe(const struct named_log *log, uint64_t now_ms, replog_log_info 
         .settings = {.retain_ms = s->retain_ms, .retain_bytes = s->retain_bytes, .no_kv = s->no_kv},
         .first_seq = s->first_seq,
         .last_seq = s->end.data_seq,
-        .records = s->end.records - max_u64(s->dropped.records, log_state_start_offset(s)),
+        .records = s->end.records - log_state_first_offset(s),
         .bytes = s->end.bytes - s->dropped.bytes,
         .appended_records = s->end.records,
         .appended_bytes = s->end.bytes,
@@ -409,7 +409,8 @@ replog_status log_state_lacks_view(const struct log_state *s, replog_error *err)
     return error_caused(
         err, REPLOG_FAILED_PRECONDITION, REPLOG_CAUSE_NO_KV,
         "log %s was created with no_kv, and keeps no keys: read its records instead%s", s->name,
-        log_state_compacts(s) ? ". Its topic has " TOPIC_VIEW_SETTING "=false" : "");
+        s->topic[TOPIC_POLICY] == TOPIC_COMPACTS ? ". Its topic has " TOPIC_VIEW_SETTING "=false"
+                                                 : "");
 }
 
 bool log_state_takes_import(const struct log_state *s, const struct log_record *r) {

@@ -89,6 +89,10 @@ static inline uint64_t log_state_min_lag_ms(const struct log_state *s) {
 static inline uint64_t log_state_start_offset(const struct log_state *s) {
     return max_u64(topic_has_kept(s->topic) ? 0 : s->dropped.records, s->topic[TOPIC_START_OFFSET]);
 }
+/* Returns the offset of the first record that readers get from the blocks. */
+static inline uint64_t log_state_first_offset(const struct log_state *s) {
+    return max_u64(s->dropped.records, log_state_start_offset(s));
+}
 /* Returns true if kept records may lie between that offset and the first block. */
 static inline bool log_state_has_kept(const struct log_state *s) {
     return log_state_start_offset(s) < s->dropped.records;
