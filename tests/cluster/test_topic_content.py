@@ -112,17 +112,20 @@ def test_views_and_copies_lack_the_records_of_a_cut_batch(t):
     k.create("viewless", cleanup_policy="compact,delete")
     equal(k.set("a", cleanup_policy="compact,delete"), 0, "the change")
     equal(k.set("viewless", replog_kv_view="true"), wire.INVALID_CONFIG, "a view that is not built")
+
+    def keys(log):
+        return [x["key"] for x in on(c, "scan", log=log).ok().json[:-1]]
+
     for name in "a", "viewless", "plain":
         k.write(name, [Record(b"k%d" % i, b"v", offset=i) for i in range(4)])
         k.write(name, [Record(b"k4", b"v", offset=4)])
         equal(k.cut(name, 2), (0, 2), "DeleteRecords")
+        becomes(lambda: keys("a"), ["k2", "k3", "k4"], 20, "the keys")
         c.cli("topic", "copy", f"{name}2", "--from", c.endpoints, "--from-topic", name,
               timeout=90).ok()
         equal([(r["offset"], r["key"]) for r in on(c, "read", log=f"{name}2").ok().json],
               [(2, "k2"), (3, "k3"), (4, "k4")], f"the copy of {name}")
-    for name in "a", "a2":
-        becomes(lambda: [x["key"] for x in on(c, "scan", log=name).ok().json[:-1]],
-                ["k2", "k3", "k4"], 20, f"the keys of {name}")
+    equal(keys("a2"), ["k2", "k3", "k4"], "the keys of the copy")
 
 
 def test_a_deleted_dead_letter_does_not_return(t):

@@ -89,9 +89,10 @@ static inline uint64_t log_state_min_lag_ms(const struct log_state *s) {
 static inline uint64_t log_state_start_offset(const struct log_state *s) {
     return max_u64(topic_has_kept(s->topic) ? 0 : s->dropped.records, s->topic[TOPIC_START_OFFSET]);
 }
-/* Returns the offset of the first record that readers get from the blocks. */
+/* Returns the offset of the first record that readers get from the blocks. A copy has its start
+ * offset before it has the offsets up to there. */
 static inline uint64_t log_state_first_offset(const struct log_state *s) {
-    return max_u64(s->dropped.records, log_state_start_offset(s));
+    return min_u64(max_u64(s->dropped.records, log_state_start_offset(s)), s->end.records);
 }
 /* Returns true if kept records may lie between that offset and the first block. */
 static inline bool log_state_has_kept(const struct log_state *s) {
@@ -99,7 +100,7 @@ static inline bool log_state_has_kept(const struct log_state *s) {
 }
 /* Returns true if the first blocks still have records before that offset. */
 static inline bool log_state_hides(const struct log_state *s) {
-    return log_state_start_offset(s) > s->dropped.records;
+    return log_state_first_offset(s) > s->dropped.records;
 }
 
 /* The start offset of a log that hides records, and the lowest position that needs none of them.
