@@ -23,6 +23,7 @@ struct oracle_groups {
         uint64_t hash, content;
         int64_t assigned_generation; /* for the key of a group: the last one that was stable */
         uint64_t assignments_hash;   /* of that generation */
+        bool has_ended;              /* a later generation has no members */
         uint64_t owned[MAX_OWNED]; /* for a consumer: hashes of its group and each topic; 0: none */
         /* For the key of a stable group of consumers: a partition as in `owned`, and its reader. */
         uint64_t partition, reader;
@@ -77,6 +78,7 @@ static void note_group(struct oracle *o, struct group_key *k, uint64_t seq,
     uint64_t sum = 0;
     if (group->generation < k->assigned_generation)
         sim_fail(o->sim, "[group] seq %" PRIu64 " returns to an earlier generation", seq);
+    k->has_ended = group->state == GROUP_EMPTY && group->generation > k->assigned_generation;
     k->partition = 0;
     /* After an upgrade, a downgrade may write the same generation in other bytes. */
     if (group->state == GROUP_EMPTY && group->generation == k->assigned_generation)
@@ -156,6 +158,9 @@ static void note_record(struct oracle *o, struct oracle_log *log, const struct p
     if (is_of_txn) {
         oracle_txn_id(o, part, key, value);
     } else if (has_type) {
+        /* As in Kafka, a group of KIP-848 that replaces an empty one counts its epochs from 1. */
+        struct group_key *classic = find_key(o->groups, key_hash(r.name, (struct slice){0}));
+        if (classic->has_ended) classic->assigned_generation = 0;
         note_consumer(o, k, record->seq, &r);
     } else if (!is_put) {
         k->assigned_generation = 0;
