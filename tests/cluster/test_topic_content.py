@@ -167,22 +167,28 @@ class Topic:
             return self.k.produce(self.name, wire.batch(records))[0]
         wait(lambda: self.producer.try_produce(self.name, records) == 0, 30, "the write")
         error = self.producer.try_end(commits)
-        wait(lambda: self.fetch(end).last_stable_offset > end, 30, "the end of the transaction")
+        wait(lambda: self.stable_offset() > end, 30, "the end of the transaction")
         return error
 
-    def fetch(self, offset):
-        return call(self.k, "Fetch", 12, replica_id=-1, isolation_level=1, max_bytes=1, session_epoch=-1,
-                    topics=one(self.name, current_leader_epoch=-1, last_fetched_epoch=-1,
-                               fetch_offset=offset, partition_max_bytes=1)
-                    ).responses[0].partitions[0]
+    def stable_offset(self):
+        return call(self.k, "ListOffsets", 2, replica_id=-1, isolation_level=1,
+                    topics=one(self.name, timestamp=wire.LATEST)).topics[0].partitions[0].offset
 
     def cut(self, index):
-        return self.k.cut(self.name, self.offsets[index])[0]
+        reply = call(self.k, "DeleteRecords", 1, timeout_ms=60_000,
+                     topics=one(self.name, offset=self.offsets[index]))
+        return reply.topics[0].partitions[0].error_code
 
     def set(self, policy):
         error = self.k.set(self.name, cleanup_policy=policy, max_compaction_lag_ms=1)
-        becomes(lambda: self.k.settings(self.name)[1]["cleanup.policy"], policy, 30, "the policy")
+        becomes(self.policy, policy, 30, "the policy")
         return error
+
+    def policy(self):
+        reply = call(self.k, "DescribeConfigs", 2, resources=[{
+            "resource_type": wire.TOPIC, "resource_name": self.name,
+            "configuration_keys": ["cleanup.policy"]}])
+        return reply.results[0].configs[0].value
 
 
 def check_readers(t, c, name, wanted, is_whole, positions):

@@ -65,7 +65,7 @@ struct disk_mem {
     uint64_t calls, cut_at, capacity_bytes, n_failed;
     unsigned good_syncs, fail_syncs, fail_writes; /* good ones come first */
     char unreadable[64]; /* the beginning of the paths whose reads fail; empty: none do */
-    bool observed;
+    unsigned observed; /* the depth of disk_mem_observe */
     bool litter; /* some inode may have lost its last name */
 };
 
@@ -823,7 +823,7 @@ uint64_t disk_mem_n_failed(const struct disk_mem *mem) {
 
 void disk_mem_observe(struct disk_mem *mem, bool on) {
     mutex_lock(&mem->mutex);
-    mem->observed = on;
+    mem->observed = on ? mem->observed + 1 : mem->observed - 1;
     mutex_unlock(&mem->mutex);
 }
 

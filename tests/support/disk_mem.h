@@ -51,7 +51,8 @@ void disk_mem_set_capacity(struct disk_mem *mem, uint64_t capacity_bytes);
 bool disk_mem_is_off(const struct disk_mem *mem);
 /* Returns how many calls have failed because of the functions above. */
 uint64_t disk_mem_n_failed(const struct disk_mem *mem);
-/* Turns counting and failing of calls off or on again, so that a checker can read the disk. */
+/* Turns counting and failing of calls off or on again, so that a checker can read the disk. Pairs
+ * of calls may be nested. */
 void disk_mem_observe(struct disk_mem *mem, bool on);
 /* Returns true if the device has these bytes of the file, so that a crash does not lose them. */
 bool disk_mem_is_durable(struct disk_mem *mem, const char *path, uint64_t offset,

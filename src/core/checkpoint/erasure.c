@@ -15,14 +15,17 @@ static bool may_begin(struct core *c) {
            c->carry.record_seq <= raft_commit(c->raft);
 }
 
-/* Old CARRY records have dropped blocks only if the default log has lost some since the last round.
- * Otherwise the CARRY of each round would cause the next one. */
+/* Old CARRY records count only if the default log has lost a PUT or DELETE since the last round.
+ * Nor does a TRIM of that log. Otherwise the records of each round would cause the next one. */
 static void begin(struct core *c, bool is_urgent) {
     struct erasure *e = &c->erasure;
     uint64_t seq = raft_commit(c->raft),
              base_seq = max_u64(core_uncarried_seq(c), e->round.base_seq);
     uint64_t dropped_seq = consumer_table_dropped_seq(core_default_consumers(c));
-    if (wal_may_have_named(c->wal, base_seq, seq, dropped_seq > e->dropped_seq)) base_seq = seq;
+    bool has_lost_data = min_u64(dropped_seq, c->log.last_data_seq) > e->dropped_seq;
+    if ((has_lost_data || c->log.last_named_seq > base_seq) &&
+        wal_may_have_named(c->wal, base_seq, seq, has_lost_data))
+        base_seq = seq;
     e->dropped_seq = dropped_seq;
     if (base_seq || is_urgent) /* without a base, no record was ever dropped */
         e->round = (struct erase_round){seq, base_seq, is_urgent};
