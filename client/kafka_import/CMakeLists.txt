@@ -1,5 +1,5 @@
 # replog-import: moves topics from Kafka. Only this program needs librdkafka.
-add_library(replog_properties STATIC properties.c trust_store.c)
+add_library(replog_properties STATIC net/properties.c net/trust_store.c)
 target_link_libraries(replog_properties PUBLIC replog_base OpenSSL::Crypto PRIVATE replog_options)
 target_include_directories(replog_properties PUBLIC ${PROJECT_SOURCE_DIR})
 

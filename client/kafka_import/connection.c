@@ -4,8 +4,8 @@
 #include <stdlib.h>
 
 #include "base/error.h"
-#include "client/kafka_import/properties.h"
-#include "client/kafka_import/trust_store.h"
+#include "client/kafka_import/net/properties.h"
+#include "client/kafka_import/net/trust_store.h"
 
 enum { FILE_BYTES = 4 << 20, FIRST_WAIT_MS = 250, REFUSED_WAIT_MS = 2000 };
 

@@ -3,8 +3,8 @@
 #include <ctype.h>
 #include <openssl/err.h>
 
-#include "client/kafka_import/properties.h"
-#include "client/kafka_import/trust_store.h"
+#include "client/kafka_import/net/properties.h"
+#include "client/kafka_import/net/trust_store.h"
 #include "fuzz.h"
 
 static const char *skip_spaces(const char *text) {

@@ -7,7 +7,7 @@
 #include <cmocka.h>
 
 #include "base/clock.h"
-#include "client/kafka_import/properties.h"
+#include "client/kafka_import/net/properties.h"
 
 #define PICK(rng, items) (items)[rng_between(rng, 0, sizeof(items) / sizeof *(items)-1)]
 

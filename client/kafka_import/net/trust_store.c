@@ -1,4 +1,4 @@
-#include "client/kafka_import/trust_store.h"
+#include "client/kafka_import/net/trust_store.h"
 
 #include <openssl/pem.h>
 #include <openssl/pkcs12.h>

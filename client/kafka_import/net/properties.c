@@ -1,4 +1,4 @@
-#include "client/kafka_import/properties.h"
+#include "client/kafka_import/net/properties.h"
 
 #include <ctype.h>
 #include <stdlib.h>

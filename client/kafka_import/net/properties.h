@@ -1,6 +1,6 @@
 /* properties.h: reads the properties of a Kafka client in Java's format. Safe for any bytes. */
-#ifndef CLIENT_KAFKA_IMPORT_PROPERTIES_H
-#define CLIENT_KAFKA_IMPORT_PROPERTIES_H
+#ifndef CLIENT_KAFKA_IMPORT_NET_PROPERTIES_H
+#define CLIENT_KAFKA_IMPORT_NET_PROPERTIES_H
 
 #include "base/bytes.h"
 #include "replog/status.h"

@@ -1,7 +1,7 @@
 /* trust_store.h: converts Java's stores of trusted certificates, which librdkafka cannot read. Safe
  * for any bytes. */
-#ifndef CLIENT_KAFKA_IMPORT_TRUST_STORE_H
-#define CLIENT_KAFKA_IMPORT_TRUST_STORE_H
+#ifndef CLIENT_KAFKA_IMPORT_NET_TRUST_STORE_H
+#define CLIENT_KAFKA_IMPORT_NET_TRUST_STORE_H
 
 #include "base/bytes.h"
 
