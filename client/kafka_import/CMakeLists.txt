@@ -1,6 +1,6 @@
 # replog-import: moves topics from Kafka. Only this program needs librdkafka.
-add_library(replog_properties STATIC net/properties.c net/trust_store.c)
-target_link_libraries(replog_properties PUBLIC replog_base OpenSSL::Crypto PRIVATE replog_options)
+add_library(replog_properties STATIC net/key_store.c net/properties.c net/trust_store.c)
+target_link_libraries(replog_properties PUBLIC replog_base OpenSSL::SSL PRIVATE replog_options)
 target_include_directories(replog_properties PUBLIC ${PROJECT_SOURCE_DIR})
 
 pkg_check_modules(RDKAFKA QUIET IMPORTED_TARGET rdkafka>=2.0.2)
@@ -10,5 +10,6 @@ if(NOT RDKAFKA_FOUND)
 endif()
 add_executable(replog-import acls.c compare.c connection.c groups.c import.c main.c plan.c run.c
                              source.c target.c topic_settings.c transfer.c)
+target_sources(replog-import PRIVATE net/brokers.c net/link.c net/login.c net/relay.c net/security.c)
 target_link_libraries(replog-import PRIVATE replog_cli replog_patterns replog_properties
                                             PkgConfig::RDKAFKA replog_options)

@@ -95,7 +95,7 @@ static void say(struct choice *c, const char *kind, const struct acl *acl, const
  * show that case: a user who reads topics without any ACL may read those, too. */
 static rd_kafka_resp_err_t probe_cluster(struct import *im) {
     char id[16];
-    (void)snprintf(id, sizeof id, "%d", im->metadata->brokers[0].id);
+    (void)snprintf(id, sizeof id, "%d", (int)im->metadata.brokers.items->node_id);
     rd_kafka_ConfigResource_t *broker = rd_kafka_ConfigResource_new(RD_KAFKA_RESOURCE_BROKER, id);
     rd_kafka_AdminOptions_t *options = connection_options(im);
     rd_kafka_queue_t *queue = rd_kafka_queue_new(im->source);
@@ -128,7 +128,7 @@ static replog_status ask_kafka(struct choice *c, rd_kafka_event_t **event) {
     rd_kafka_AclBinding_destroy(all);
     const rd_kafka_AclBinding_t **found =
         code ? NULL : rd_kafka_DescribeAcls_result_acls(*event, &n);
-    if (!code && !n && im->metadata->broker_cnt) code = probe_cluster(im);
+    if (!code && !n && im->metadata.brokers.n) code = probe_cluster(im);
     if (code == RD_KAFKA_RESP_ERR_CLUSTER_AUTHORIZATION_FAILED)
         import_say(im, "refused", "ACLs",
                    "Kafka's user needs DESCRIBE on the cluster, without which Kafka "
@@ -273,8 +273,9 @@ static struct slice find_beyond(struct choice *c, const struct acl *acl) {
     if (is_of_topics && applies(acl, name = slice_of_text(IMPORT_LOG))) return name;
     for (size_t i = 0; is_of_topics && i < im->catalog.n; i++)
         if (is_other_topic(im, acl, im->catalog.logs[i].info.name, &name)) return name;
-    for (int i = 0; is_of_topics && i < im->metadata->topic_cnt; i++)
-        if (is_other_topic(im, acl, im->metadata->topics[i].topic, &name)) return name;
+    for (size_t i = 0; is_of_topics && i < im->metadata.topics.n; i++)
+        if (is_other_topic(im, acl, (const char *)im->metadata.topics.items[i].name.data, &name))
+            return name;
     for (size_t i = 0; acl->resource == ACL_GROUP && i < c->groups.groups.n; i++)
         if (applies(acl, name = c->groups.groups.items[i].group_id) &&
             !(*facts_of(c, ACL_GROUP, name) & IS_CONCERNED))

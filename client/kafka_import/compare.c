@@ -35,22 +35,26 @@ static uint64_t fold_record(uint64_t digest, const struct import_record *r) {
 
 /* Visits the records of a partition's log from an offset to its present end. */
 static replog_status read_target(struct import *im, struct import_partition *p, uint64_t offset,
-                                 source_visit *visit, void *user) {
+                                 source_visit *visit, void *user, replog_error *err) {
     replog_client *log = NULL;
     replog_reader *reader = NULL;
     replog_entry e;
-    replog_status status = replog_client_log(im->k.client, partition_log(p).text, &log, &im->k.err);
+    replog_status status = replog_client_log(im->cli.client, partition_log(p).text, &log, err);
     if (!status)
         status = replog_reader_open(
             log, &(replog_read_options){.has_from_offset = true, .from_offset = offset}, &reader,
-            &im->k.err);
-    if (!status) status = replog_reader_include_kept(reader, &im->k.err);
-    while (!status && !(status = replog_reader_next(reader, 0, &e, &im->k.err))) {
-        struct import_record r = {
-            0, e.op, {e.key, e.key_bytes}, {e.value, e.value_bytes}, replog_reader_extras(reader)};
+            err);
+    if (!status) status = replog_reader_include_kept(reader, err);
+    while (!status && !(status = replog_reader_next(reader, 0, &e, err))) {
+        struct import_record r = {0,
+                                  e.op,
+                                  {e.key, e.key_bytes},
+                                  {e.value, e.value_bytes},
+                                  replog_reader_extras(reader),
+                                  KAFKA_PLAIN};
         (void)replog_reader_offset(reader, &r.offset);
-        status = visit(user, p, &r);
-        if (!status) status = import_check_signal(im);
+        status = visit(user, p, &r, err);
+        if (!status) status = import_check_signal(err);
     }
     replog_reader_close(reader);
     replog_client_close(log);
@@ -73,9 +77,10 @@ struct pass {
     bool is_full;
 };
 
-static replog_status note_key(void *user, struct import_partition *p,
-                              const struct import_record *r) {
+static replog_status note_key(void *user, struct import_partition *p, const struct import_record *r,
+                              replog_error *err) {
     struct pass *pass = user;
+    (void)err;
     uint64_t hash = fold(0, r->key.data, r->key.size_bytes);
     bool has_key = r->key.size_bytes || replog_extras_empty_key(r->extras);
     if (pass->side == 0) p->last_record = r->offset;
@@ -90,14 +95,14 @@ static replog_status note_key(void *user, struct import_partition *p,
 }
 
 static replog_status run_pass(struct import *im, struct import_partition *p, struct pass *pass,
-                              uint64_t *n_different) {
+                              uint64_t *n_different, replog_error *err) {
     p->from = p->low;
     p->to = p->next;
     pass->side = 0;
-    replog_status status = source_read(im, (struct source_reading){p, 1, note_key, pass, 0});
+    replog_status status = source_read(im, (struct source_reading){p, 1, note_key, pass, 0}, err);
     pass->side = 1;
     if (!status && !pass->is_full && !p->is_stopped)
-        status = read_target(im, p, p->low, note_key, pass);
+        status = read_target(im, p, p->low, note_key, pass, err);
     const struct key *keys = pass->keys.items;
     for (size_t i = 0; i < pass->keys.n && !pass->is_full; i++)
         *n_different += keys[i].digests[0] != keys[i].digests[1];
@@ -106,20 +111,20 @@ static replog_status run_pass(struct import *im, struct import_partition *p, str
 }
 
 /* A difference proves nothing if Kafka has later records, which may have replaced some. */
-static replog_status compare_keys(struct import *im, struct import_partition *p) {
+static replog_status compare_keys(struct import *im, struct import_partition *p,
+                                  replog_error *err) {
     struct pass pass = {.n_parts = 1};
     uint64_t n_different = 0;
     p->last_record = p->low;
     while (pass.part < pass.n_parts && !p->is_stopped) {
-        if (run_pass(im, p, &pass, &n_different)) return im->k.err.status;
-        if (pass.is_full && pass.n_parts > UINT16_MAX)
-            return error_no_memory(&im->k.err, "the keys");
+        if (run_pass(im, p, &pass, &n_different, err)) return err->status;
+        if (pass.is_full && pass.n_parts > UINT16_MAX) return error_no_memory(err, "the keys");
         if (pass.is_full) n_different = 0;
         pass = pass.is_full ? (struct pass){.n_parts = 4 * pass.n_parts}
                             : (struct pass){.part = pass.part + 1, .n_parts = pass.n_parts};
     }
     p->has_tried_keys = true;
-    if (n_different && !source_has_grown(im, p))
+    if (n_different && !source_has_grown(p))
         import_stop(im, p,
                     "it has changed underneath: %" PRIu64
                     " keys differ. Kafka may have removed tombstones "
@@ -135,7 +140,8 @@ static replog_status compare_keys(struct import *im, struct import_partition *p)
 /* ---- Ranges */
 
 static replog_status note_source(void *user, struct import_partition *p,
-                                 const struct import_record *r) {
+                                 const struct import_record *r, replog_error *err) {
+    (void)err;
     ((struct import *)user)->n_compared += r->offset >= p->compared;
     p->tally = fold_record(p->tally, r);
     p->last_record = r->offset;
@@ -143,8 +149,8 @@ static replog_status note_source(void *user, struct import_partition *p,
 }
 
 static replog_status note_target(void *user, struct import_partition *p,
-                                 const struct import_record *r) {
-    (void)p;
+                                 const struct import_record *r, replog_error *err) {
+    (void)p, (void)err;
     *(uint64_t *)user = fold_record(*(uint64_t *)user, r);
     return REPLOG_OK;
 }
@@ -153,9 +159,10 @@ static uint64_t range_start(const struct import_partition *p) {
     return max_u64(p->receipt.anchor, p->low);
 }
 
-static replog_status compare_range(struct import *im, struct import_partition *p) {
+static replog_status compare_range(struct import *im, struct import_partition *p,
+                                   replog_error *err) {
     uint64_t digest = 0;
-    if (read_target(im, p, range_start(p), note_target, &digest)) return im->k.err.status;
+    if (read_target(im, p, range_start(p), note_target, &digest, err)) return err->status;
     if (digest == p->tally) {
         p->receipt.anchor = p->last_record;
         p->compared = p->next;
@@ -171,7 +178,7 @@ static replog_status compare_range(struct import *im, struct import_partition *p
     return REPLOG_OK;
 }
 
-replog_status compare_round(struct import *im) {
+replog_status compare_round(struct import *im, replog_error *err) {
     EACH_PARTITION (im, p) {
         bool is_due = partition_is_open(p) && !p->receipt.needs_keys && p->compared < p->next &&
                       p->low < p->next;
@@ -179,14 +186,15 @@ replog_status compare_round(struct import *im) {
         p->to = is_due ? p->next : 0;
         p->tally = 0;
     }
-    if (source_read(im,
-                    (struct source_reading){im->partitions, im->n_partitions, note_source, im, 0}))
-        return im->k.err.status;
+    if (source_read(
+            im, (struct source_reading){im->partitions, im->n_partitions, note_source, im, 0}, err))
+        return err->status;
     EACH_PARTITION (im, p) {
         if (!partition_is_open(p)) continue;
-        if (p->to && compare_range(im, p)) return im->k.err.status;
-        if (p->receipt.needs_keys && p->next == p->end && !p->has_tried_keys && compare_keys(im, p))
-            return im->k.err.status;
+        if (p->to && compare_range(im, p, err)) return err->status;
+        if (p->receipt.needs_keys && p->next == p->end && !p->has_tried_keys &&
+            compare_keys(im, p, err))
+            return err->status;
     }
     return REPLOG_OK;
 }

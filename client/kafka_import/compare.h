@@ -5,8 +5,8 @@
 #include "client/kafka_import/import.h"
 
 /* Compares what the open partitions have got since their last comparison. Stops a partition that
- * differs. Fails with im->k.err. */
-replog_status compare_round(struct import *im);
+ * differs. `err` must not be NULL. */
+replog_status compare_round(struct import *im, replog_error *err);
 
 static inline bool compare_is_proved(const struct import_partition *p) {
     return p->next == p->end && !p->receipt.needs_keys &&

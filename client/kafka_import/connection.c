@@ -1,46 +1,27 @@
 #include "client/kafka_import/connection.h"
 
-#include <errno.h>
-#include <stdlib.h>
+#include <openssl/crypto.h>
+#include <signal.h>
 
 #include "base/error.h"
-#include "client/kafka_import/net/properties.h"
-#include "client/kafka_import/net/trust_store.h"
+#include "client/kafka_import/net/relay.h"
+#include "client/kafka_import/net/security.h"
 
-enum { FILE_BYTES = 4 << 20, FIRST_WAIT_MS = 250, REFUSED_WAIT_MS = 2000 };
-
-/* The first four make any loss an error. The sizes bound the memory, also for small records. */
-static const char *const fixed[][2] = {
-    {"auto.offset.reset", "error"},          {"check.crcs", "true"},
-    {"enable.partition.eof", "true"},        {"allow.auto.create.topics", "false"},
-    {"enable.auto.commit", "false"},         {"auto.commit.enable", "false"},
-    {"enable.auto.offset.store", "false"},   {"enable.metrics.push", "false"},
-    {"client.id", "replog-import"},          {"log_level", "0"},
-    {"fetch.max.bytes", "4194304"},          {"receive.message.max.bytes", "1000000000"},
-    {"queued.max.messages.kbytes", "32768"}, {"queued.min.messages", "200000"},
-    {"fetch.queue.backoff.ms", "5"},         {"fetch.wait.max.ms", "10"},
-    {"reconnect.backoff.max.ms", "2000"}};
+static const char *const fixed[][2] = {{"allow.auto.create.topics", "false"},
+                                       {"enable.metrics.push", "false"},
+                                       {"client.id", "replog-import"},
+                                       {"log_level", "0"},
+                                       {"reconnect.backoff.max.ms", "2000"}};
 
 struct setup {
     struct import *im;
     struct properties file;
     rd_kafka_conf_t *conf;
+    replog_error *err;
 };
 
-static replog_status read_file(const char *path, struct buffer *content, replog_error *err) {
-    FILE *file = fopen(path, "rbe");
-    if (!file)
-        return error_set(err, REPLOG_INVALID_ARGUMENT, "cannot open %s: %s", path, strerror(errno));
-    uint8_t *room = buffer_extend(content, FILE_BYTES);
-    if (room) content->size_bytes = fread(room, 1, FILE_BYTES, file);
-    bool is_whole = room && feof(file);
-    (void)fclose(file);
-    if (is_whole) return REPLOG_OK;
-    return error_set(err, REPLOG_INVALID_ARGUMENT, "%s is no readable file of up to 4 MiB", path);
-}
-
 static replog_status refuse(struct setup *s, const char *why) {
-    return error_set(&s->im->k.err, REPLOG_INVALID_ARGUMENT, "%s: %s",
+    return error_set(s->err, REPLOG_INVALID_ARGUMENT, "%s: %s",
                      s->im->from ? s->im->from : "source", why);
 }
 
@@ -51,79 +32,28 @@ static replog_status set(struct setup *s, const char *name, const char *value) {
                                                                              : REPLOG_OK;
 }
 
-/* Returns NULL for an empty value, too, which templates leave behind. */
 static const char *take(struct setup *s, const char *name) {
-    const char *value = properties_take(&s->file, name);
-    return value && *value ? value : NULL;
+    return properties_take_value(&s->file, name);
 }
 
-static replog_status set_pem(struct setup *s, const char *name, const char *java_name) {
-    const char *text = take(s, java_name);
-    struct buffer pem = {0};
-    if (text) properties_mend_pem(text, &pem);
-    replog_status status = pem.failed ? error_no_memory(&s->im->k.err, "%s", java_name)
-                                      : set(s, name, (const char *)pem.data);
-    buffer_free(&pem);
-    return status;
+/* Returns false if librdkafka has no such value, or a longer one. */
+static bool get(const struct setup *s, const char *name, char *value, size_t size_bytes) {
+    size_t needed_bytes = size_bytes;
+    return !rd_kafka_conf_get(s->conf, name, value, &needed_bytes) && needed_bytes <= size_bytes;
 }
 
-static bool is_pem(const struct buffer *file) {
-    return file->data && memmem(file->data, file->size_bytes, "-----BEGIN ", 11);
-}
-
-/* The content of a store decides its type, as in Java. */
-static replog_status set_trust_store(struct setup *s) {
-    const char *path = take(s, "ssl.truststore.location");
-    const char *password = path ? take(s, "ssl.truststore.password") : NULL;
-    struct buffer file = {0}, pem = {0};
-    (void)properties_take(&s->file, "ssl.truststore.type");
-    if (!path) return set_pem(s, "ssl.ca.pem", "ssl.truststore.certificates");
-    replog_status status = read_file(path, &file, &s->im->k.err);
-    if (!status && is_pem(&file))
-        status = set(s, "ssl.ca.location", path);
-    else if (!status &&
-             trust_store_to_pem((struct slice){file.data, file.size_bytes}, password, &pem))
-        status = set(s, "ssl.ca.pem", (const char *)pem.data);
-    else if (!status)
-        status = error_set(&s->im->k.err, REPLOG_INVALID_ARGUMENT,
-                           "no certificate is readable in %s: check ssl.truststore.password, or "
-                           "export the certificates with 'keytool -list -rfc', and name that file",
-                           path);
-    buffer_free(&file);
-    buffer_free(&pem);
-    return status;
-}
-
-static replog_status set_key_store(struct setup *s) {
-    const char *path = take(s, "ssl.keystore.location");
-    const char *password = properties_take(&s->file, "ssl.keystore.password");
-    struct buffer file = {0};
-    (void)properties_take(&s->file, "ssl.keystore.type");
-    if (!path)
-        return set_pem(s, "ssl.key.pem", "ssl.keystore.key") ||
-                       set_pem(s, "ssl.certificate.pem", "ssl.keystore.certificate.chain")
-                   ? s->im->k.err.status
-                   : REPLOG_OK;
-    replog_status status = read_file(path, &file, &s->im->k.err);
-    if (!status && trust_store_is_jks((struct slice){file.data, file.size_bytes}))
-        status =
-            error_set(&s->im->k.err, REPLOG_INVALID_ARGUMENT,
-                      "ssl.keystore.location has the type JKS: convert it with 'keytool "
-                      "-importkeystore -srckeystore %s -destkeystore NEW -deststoretype pkcs12'",
-                      path);
-    if (!status)
-        status = set(s, is_pem(&file) ? "ssl.key.location" : "ssl.keystore.location", path);
-    if (!status)
-        status = is_pem(&file) ? set(s, "ssl.certificate.location", path)
-                               : set(s, "ssl.keystore.password", password);
-    buffer_free(&file);
-    return status;
+static bool has_word(const struct setup *s, const char *name, const char *word) {
+    char value[32];
+    return get(s, name, value, sizeof value) && strstr(value, word);
 }
 
 static replog_status set_login(struct setup *s) {
     const char *jaas = take(s, "sasl.jaas.config");
     struct buffer user = {0}, password = {0};
+    struct buffer token = {0};
     replog_status status = REPLOG_OK;
+    s->im->brokers.rules.is_token = jaas && properties_jaas_option(jaas, "tokenauth", &token) &&
+                                    !strcasecmp((const char *)token.data, "true");
     if (jaas && properties_jaas_option(jaas, "username", &user) &&
         properties_jaas_option(jaas, "password", &password)) {
         status = set(s, "sasl.username", (const char *)user.data);
@@ -135,6 +65,7 @@ static replog_status set_login(struct setup *s) {
     }
     buffer_free(&user);
     buffer_free(&password);
+    buffer_free(&token);
     return status;
 }
 
@@ -147,10 +78,12 @@ static replog_status set_servers(struct setup *s) {
         const char *mark = memmem(list, n = strcspn(list, ", \t"), "://", 3);
         const char *from = mark ? mark + 3 : list;
         buffer_printf(&plain, "%s%.*s", plain.size_bytes ? "," : "", (int)(list + n - from), from);
+        const struct slice address = {(const uint8_t *)from, (size_t)(list + n - from)};
+        plain.failed |= brokers_add(&s->im->brokers, address, NULL) != REPLOG_OK;
     }
     buffer_u8(&plain, 0);
     replog_status status =
-        plain.failed  ? error_no_memory(&s->im->k.err, "the addresses")
+        plain.failed  ? error_no_memory(s->err, "the addresses")
         : *plain.data ? set(s, "bootstrap.servers", (const char *)plain.data)
                       : refuse(s, "Kafka's address is missing: give --bootstrap-server, or "
                                   "bootstrap.servers in the file");
@@ -158,22 +91,18 @@ static replog_status set_servers(struct setup *s) {
     return status;
 }
 
-/* Only these entries reach librdkafka. Other entries could change which records it returns.
- * Java and librdkafka have different names for the values of ssl.cipher.suites. */
+/* Only these entries reach librdkafka. */
 static bool is_for_login(const char *name) {
-    return (!strncmp(name, "ssl.", 4) && strcmp(name, "ssl.cipher.suites") != 0) ||
-           !strncmp(name, "sasl.", 5) || !strncmp(name, "enable.ssl.", 11) ||
-           !strcmp(name, "client.id") || !strcmp(name, "security.protocol");
+    return !strncmp(name, "sasl.", 5) || !strcmp(name, "client.id");
 }
 
 static replog_status set_rest(struct setup *s) {
     char why[300], line[32];
     for (const struct property *p = s->file.items; p && p < s->file.items + s->file.n; p++) {
-        bool is_off = !*p->value && !strcmp(p->name, "ssl.endpoint.identification.algorithm");
         if (p->is_taken) continue;
         rd_kafka_conf_res_t result =
-            is_for_login(p->name) && (*p->value || is_off)
-                ? rd_kafka_conf_set(s->conf, p->name, is_off ? "none" : p->value, why, sizeof why)
+            is_for_login(p->name) && *p->value
+                ? rd_kafka_conf_set(s->conf, p->name, p->value, why, sizeof why)
                 : RD_KAFKA_CONF_UNKNOWN;
         if (result == RD_KAFKA_CONF_INVALID) return refuse(s, why);
         if (result == RD_KAFKA_CONF_OK) continue;
@@ -187,14 +116,15 @@ static replog_status set_rest(struct setup *s) {
 /* Errors quote values such as paths, addresses and mechanisms, so these must contain no secret. */
 static replog_status check_values(struct setup *s) {
     for (const struct property *p = s->file.items; p && p < s->file.items + s->file.n; p++) {
-        bool is_quoted = (is_for_login(p->name) || !strcmp(p->name, "bootstrap.servers") ||
-                          !strcmp(p->name, "metadata.broker.list")) &&
-                         !strstr(p->name, "password") && !strstr(p->name, ".config") &&
-                         strcmp(p->name, "ssl.keystore.key") != 0 &&
-                         strcmp(p->name, "ssl.key.pem") != 0;
+        bool is_quoted =
+            (is_for_login(p->name) || !strncmp(p->name, "ssl.", 4) ||
+             !strcmp(p->name, "security.protocol") || !strcmp(p->name, "bootstrap.servers") ||
+             !strcmp(p->name, "metadata.broker.list")) &&
+            !strstr(p->name, "password") && !strstr(p->name, ".config") &&
+            strcmp(p->name, "ssl.keystore.key") != 0 && strcmp(p->name, "ssl.key.pem") != 0;
         bool has_password = strstr(p->value, "password") && strchr(p->value, '=');
         if (is_quoted && (has_password || strstr(p->value, "PRIVATE KEY")))
-            return error_set(&s->im->k.err, REPLOG_INVALID_ARGUMENT,
+            return error_set(s->err, REPLOG_INVALID_ARGUMENT,
                              "%s: the value in line %zu includes a password or a key: give each "
                              "entry its own line, and check the backslashes at their ends",
                              s->im->from, p->line);
@@ -202,94 +132,117 @@ static replog_status check_values(struct setup *s) {
     return REPLOG_OK;
 }
 
-static bool begins_with(const rd_kafka_conf_t *conf, const char *name, const char *prefix) {
-    char value[32] = "";
-    return !rd_kafka_conf_get(conf, name, value, &(size_t){sizeof value}) &&
-           !strncmp(value, prefix, strlen(prefix));
+static replog_status set_tls(struct setup *s) {
+    replog_error why;
+    if (set(s, "security.protocol", take(s, "security.protocol"))) return REPLOG_INVALID_ARGUMENT;
+    if (!has_word(s, "security.protocol", "ssl")) return REPLOG_OK;
+    return security_configure(&s->file, &s->im->brokers.rules, &why) ? refuse(s, why.text)
+                                                                     : REPLOG_OK;
 }
 
-static replog_status check_mechanism(struct setup *s) {
-    if (!begins_with(s->conf, "security.protocol", "sasl") ||
-        !begins_with(s->conf, "sasl.mechanisms", "GSSAPI") ||
-        !begins_with(s->conf, "sasl.username", ""))
-        return REPLOG_OK;
-    return refuse(s, "a password needs sasl.mechanism=PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512");
+/* The links have TLS and SCRAM, so librdkafka keeps only the other mechanisms. */
+static replog_status divide_login(struct setup *s) {
+    struct brokers *all = &s->im->brokers;
+    struct link_rules *rules = &all->rules;
+    bool has_sasl = has_word(s, "security.protocol", "sasl");
+    bool has_user = get(s, "sasl.username", rules->user, sizeof rules->user);
+    if (!get(s, "client.id", rules->client_id, sizeof rules->client_id))
+        return refuse(s, "client.id is too long, limit 255 bytes");
+    if (has_sasl && has_user && has_word(s, "sasl.mechanisms", "GSSAPI"))
+        return refuse(s, "a password needs sasl.mechanism=PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512");
+    for (enum mechanism m = MECHANISM_SHA_256; has_sasl && m < MECHANISMS; m++)
+        if (has_word(s, "sasl.mechanisms", mechanism_name(m))) rules->scram = m;
+    if (rules->scram &&
+        !(has_user && get(s, "sasl.password", rules->password, sizeof rules->password)))
+        return refuse(s, "SCRAM needs a username and a password of up to 1024 bytes: give them in "
+                         "sasl.jaas.config, or as sasl.username and sasl.password");
+    bool is_left = has_sasl && !rules->scram;
+    replog_status status = set(s, "security.protocol", is_left ? "sasl_plaintext" : "plaintext");
+    if (is_left) all->login = rd_kafka_conf_dup(s->conf);
+    return status;
 }
 
 static replog_status configure(struct setup *s) {
     struct import *im = s->im;
     struct buffer text = {0};
-    replog_status status = im->from ? read_file(im->from, &text, &im->k.err) : REPLOG_OK;
-    if (!status &&
-        properties_parse(&s->file, (struct slice){text.data, text.size_bytes}, &im->k.err))
-        status = refuse(s, im->k.err.text);
+    replog_status status = im->from ? properties_read_file(im->from, &text, s->err) : REPLOG_OK;
+    replog_error why;
+    if (!status && properties_parse(&s->file, (struct slice){text.data, text.size_bytes}, &why))
+        status = refuse(s, why.text);
     buffer_free(&text);
     for (size_t i = 0; i < sizeof fixed / sizeof *fixed; i++) /* old versions lack some */
         (void)rd_kafka_conf_set(s->conf, fixed[i][0], fixed[i][1], NULL, 0);
-    if (status || check_values(s) || set_servers(s) || set_trust_store(s) || set_key_store(s) ||
-        set_login(s) || set_rest(s))
-        return im->k.err.status;
-    return check_mechanism(s);
+    if (!status) status = check_values(s);
+    if (!status) status = set_servers(s);
+    if (!status) status = set_tls(s);
+    if (!status) status = set_login(s);
+    if (!status) status = set_rest(s);
+    return status ? status : divide_login(s);
 }
+
+/* ---- The handle of librdkafka */
 
 static void note_error(rd_kafka_t *handle, int code, const char *reason, void *user) {
     struct import *im = user;
     bool is_refusal = code == RD_KAFKA_RESP_ERR__AUTHENTICATION;
-    im->is_source_down |= code == RD_KAFKA_RESP_ERR__ALL_BROKERS_DOWN;
+    (void)handle;
     if (code == RD_KAFKA_RESP_ERR__ALL_BROKERS_DOWN && im->source_error.status) return;
-    if (code == RD_KAFKA_RESP_ERR__ALL_BROKERS_DOWN)
-        reason = "no broker answers: check bootstrap.servers and security.protocol";
-    bool is_old = is_refusal && rd_kafka_version() < MENDED_LIBRDKAFKA &&
-                  begins_with(rd_kafka_conf(handle), "sasl.mechanisms", "SCRAM");
-    (void)error_set(
-        &im->source_error, is_refusal ? REPLOG_UNAUTHENTICATED : REPLOG_UNAVAILABLE, "%.*s%s%s",
-        is_old ? 240 : 400, reason,
-        is_old ? ". Note that SCRAM with Kafka 4 needs librdkafka 2.6.1, as in Debian 13; this is "
-               : "",
-        is_old ? rd_kafka_version_str() : "");
+    (void)error_set(&im->source_error, is_refusal ? REPLOG_UNAUTHENTICATED : REPLOG_UNAVAILABLE,
+                    "%.400s", reason);
 }
 
-/* librdkafka repeats a refused login or connection until the timeout. Short waits end that
- * sooner. */
-static replog_status greet(struct import *im) {
+static int use_link(int fd, const struct sockaddr *to, int to_bytes, const char *address,
+                    void *user) {
+    (void)to, (void)to_bytes;
+    return relay_connect(fd, address, &((const struct import *)user)->brokers.rules);
+}
+
+static replog_status open_handle(struct setup *s) {
+    struct import *im = s->im;
+    char why[300];
+    rd_kafka_conf_set_opaque(s->conf, im);
+    rd_kafka_conf_set_error_cb(s->conf, note_error);
+    if (im->brokers.rules.tls || im->brokers.rules.scram)
+        rd_kafka_conf_set_connect_cb(s->conf, use_link);
+    if (!(im->source = rd_kafka_new(RD_KAFKA_CONSUMER, s->conf, why, sizeof why)))
+        return refuse(s, why);
+    s->conf = NULL;
+    return REPLOG_OK;
+}
+
+/* ---- Both */
+
+/* Asks for no topic. Some calls of librdkafka only wait until it has the brokers. */
+static replog_status greet(struct import *im, replog_error *err) {
+    struct broker_answer answer = {0};
     const rd_kafka_metadata_t *metadata;
-    rd_kafka_resp_err_t code;
-    for (int wait_ms = FIRST_WAIT_MS;
-         (code = rd_kafka_metadata(im->source, 0, NULL, &metadata, wait_ms)); wait_ms *= 2) {
-        (void)rd_kafka_poll(im->source, 0);
-        if (im->source_error.status == REPLOG_UNAUTHENTICATED || 2 * wait_ms > SOURCE_TIMEOUT_MS ||
-            (im->is_source_down && wait_ms >= REFUSED_WAIT_MS))
-            return connection_fail(im, code, "no connection");
-        if (import_check_signal(im)) return REPLOG_CANCELLED;
-    }
+    replog_error why;
+    replog_status status = brokers_describe(&im->brokers, &(struct kafka_metadata_request_topic){0},
+                                            0, &answer, &(struct kafka_metadata_reply){0}, &why);
+    broker_answer_free(&answer);
+    if (status) return error_set(err, status, "source: no connection: %s", why.text);
+    rd_kafka_resp_err_t code = rd_kafka_metadata(im->source, 0, NULL, &metadata, SOURCE_TIMEOUT_MS);
+    if (code)
+        return error_set(err, REPLOG_UNAVAILABLE, "source: no connection: %s",
+                         rd_kafka_err2str(code));
     rd_kafka_metadata_destroy(metadata);
     return REPLOG_OK;
 }
 
-static replog_status open_handle(struct setup *s, const char *isolation, rd_kafka_t **handle) {
-    char why[300];
-    if (set(s, "isolation.level", isolation)) return s->im->k.err.status;
-    rd_kafka_conf_t *conf = rd_kafka_conf_dup(s->conf);
-    if ((*handle = rd_kafka_new(RD_KAFKA_CONSUMER, conf, why, sizeof why))) return REPLOG_OK;
-    rd_kafka_conf_destroy(conf);
-    return refuse(s, why);
-}
-
-replog_status connection_open(struct import *im) {
-    struct setup s = {im, .conf = rd_kafka_conf_new()};
-    rd_kafka_conf_set_opaque(s.conf, im);
-    rd_kafka_conf_set_error_cb(s.conf, note_error);
+replog_status connection_open(struct import *im, replog_error *err) {
+    (void)OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL); /* a relay may outlast main */
+    (void)signal(SIGPIPE, SIG_IGN);                          /* OpenSSL writes to sockets */
+    struct setup s = {im, .conf = rd_kafka_conf_new(), .err = err};
     replog_status status = configure(&s);
-    if (!status) status = open_handle(&s, "read_committed", &im->source);
-    if (!status) status = open_handle(&s, "read_uncommitted", &im->uncommitted);
-    rd_kafka_conf_destroy(s.conf);
+    if (!status) status = open_handle(&s);
+    if (s.conf) rd_kafka_conf_destroy(s.conf);
     properties_free(&s.file);
-    return status ? status : greet(im);
+    return status ? status : greet(im, err);
 }
 
 void connection_close(struct import *im) {
     if (im->source) rd_kafka_destroy(im->source);
-    if (im->uncommitted) rd_kafka_destroy(im->uncommitted);
+    brokers_free(&im->brokers);
 }
 
 replog_status connection_fail(struct import *im, rd_kafka_resp_err_t code, const char *what) {

@@ -1,17 +1,19 @@
-/* connection.h: the handles of librdkafka, from the properties file of Kafka's tools. They have no
- * group and never produce, so they cannot write to Kafka. */
+/* connection.h: the two ways to Kafka, from the properties file of its tools. im->brokers takes any
+ * request. im->source is a handle of librdkafka for administrative requests, without a group.
+ *
+ * Never let that handle fetch, or request the metadata of topics. Before 2.10, librdkafka keeps old
+ * leaders in its cache, and uses freed memory after the id of a topic has changed. */
 #ifndef CLIENT_KAFKA_IMPORT_CONNECTION_H
 #define CLIENT_KAFKA_IMPORT_CONNECTION_H
 
 #include "client/kafka_import/import.h"
 
-enum { SOURCE_TIMEOUT_MS = 15000 };
-/* librdkafka 2.6.1 logs in to Kafka 4 with SCRAM, and reads the ACLs of transactional ids. */
+/* librdkafka 2.6.1 reads the ACLs of transactional ids. */
 enum { MENDED_LIBRDKAFKA = 0x02060100 };
 
-/* Opens im->source and im->uncommitted, and waits for the first answer of a broker. Names each
+/* Opens im->brokers and im->source, and waits for the first answer of a broker. Names each
  * entry of the file that it does not use. */
-replog_status connection_open(struct import *im);
+replog_status connection_open(struct import *im, replog_error *err);
 void connection_close(struct import *im);
 
 /* Sets the import's error for a failed request about `what`. Its status is UNAVAILABLE if a

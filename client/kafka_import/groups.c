@@ -32,10 +32,10 @@ static int compare_groups(const void *a, const void *b) {
 
 /* A broker lists only its own groups, so those of a partition without a leader would be missing. */
 static replog_status check_coordinators(struct import *im) {
-    const rd_kafka_metadata_t *m = im->metadata;
-    for (const rd_kafka_metadata_topic_t *t = m->topics; t < m->topics + m->topic_cnt; t++)
-        for (int i = 0; i < t->partition_cnt && strcmp(t->topic, "__consumer_offsets") == 0; i++)
-            if (t->partitions[i].leader < 0)
+    const struct kafka_metadata_topic *topics = im->metadata.topics.items;
+    for (const struct kafka_metadata_topic *t = topics; t < topics + im->metadata.topics.n; t++)
+        for (size_t i = 0; i < t->partitions.n && slice_is(t->name, "__consumer_offsets"); i++)
+            if (t->partitions.items[i].leader_id < 0)
                 return connection_fail(im, RD_KAFKA_RESP_ERR_COORDINATOR_NOT_AVAILABLE,
                                        "its groups");
     return REPLOG_OK;

@@ -28,14 +28,11 @@ bool import_selects(const struct import *im, const char *name) {
 }
 
 void import_forget(struct import *im) {
-    EACH_TOPIC (im, t) {
-        if (t->handle) rd_kafka_topic_destroy(t->handle);
-        positions_free(&t->positions);
-    }
-    if (im->metadata) rd_kafka_metadata_destroy(im->metadata);
+    EACH_TOPIC (im, t) positions_free(&t->positions);
+    broker_answer_free(&im->metadata_memory);
     free(im->topics);
     free(im->partitions);
-    im->metadata = NULL;
+    im->metadata = (struct kafka_metadata_reply){0};
     im->topics = NULL;
     im->partitions = NULL;
     im->n_topics = im->n_partitions = im->turn = im->n_problems = 0;
@@ -73,7 +70,7 @@ void import_stop(struct import *im, struct import_partition *p, const char *form
     p->is_stopped = true;
 }
 
-replog_status import_check_signal(struct import *im) {
+replog_status import_check_signal(replog_error *err) {
     if (!cli_interrupted()) return REPLOG_OK;
-    return error_set(&im->k.err, REPLOG_CANCELLED, "interrupted: the same command continues");
+    return error_set(err, REPLOG_CANCELLED, "interrupted: the same command continues");
 }

@@ -12,6 +12,7 @@
 #include "client/cli/copy/copy_window.h"
 #include "client/cli/topics/positions.h"
 #include "client/cli/topics/topic.h"
+#include "client/kafka_import/net/brokers.h"
 #include "replog/records.h"
 #include "server/kafka/patterns/pattern.h"
 
@@ -35,7 +36,9 @@ struct import_partition {
     struct import_topic *topic;
     int32_t index;
     uint64_t low, end, high; /* of the source: first offset, last stable offset, high watermark */
-    uint64_t start, next;    /* of the target: first offset, and end with the appends in flight */
+    int64_t leader, leader_epoch; /* in the source; the leader -1: none is known */
+    uint64_t fetched_high;        /* the high watermark in the last fetch */
+    uint64_t start, next; /* of the target: first offset, and end with the appends in flight */
     uint32_t max_value_bytes;
     bool has_appends; /* so the target takes no more kept records */
     bool is_stopped;  /* by a problem that was reported */
@@ -43,8 +46,7 @@ struct import_partition {
     uint64_t compared;   /* the end of this process's last comparison; 0: there was none */
     bool has_tried_keys; /* this process has compared all keys */
 
-    uint64_t from, to; /* the offsets that source_read has left to read */
-    bool is_reading;
+    uint64_t from, to;           /* the offsets that source_read has left to read */
     uint64_t tally, last_record; /* for the present visitor */
 };
 
@@ -52,7 +54,7 @@ enum topic_stage { STAGE_NEW, STAGE_BEGUN, STAGE_FINISHED, STAGE_REFUSED };
 struct import_topic {
     char *name;
     enum topic_stage stage;
-    rd_kafka_topic_t *handle;
+    struct kafka_uuid id; /* in Kafka; zeros before 2.8 */
     struct import_partition *partitions;
     size_t n_partitions;
     struct settings settings; /* the values in effect; `own` has those that the topic overrides */
@@ -72,11 +74,12 @@ struct import {
     uint64_t still_ms;
     bool explains; /* reports what will differ, too */
 
-    rd_kafka_t *source, *uncommitted; /* the second one only finds high watermarks */
-    replog_error source_error;        /* the last one of a connection */
-    bool is_source_down;              /* once, no broker was reachable */
-    uint64_t source_id;               /* the hash of its cluster id */
-    const rd_kafka_metadata_t *metadata;
+    struct brokers brokers;
+    rd_kafka_t *source;                   /* see connection.h */
+    replog_error source_error;            /* the last one of its connections */
+    uint64_t source_id;                   /* the hash of Kafka's cluster id */
+    struct kafka_metadata_reply metadata; /* of all topics; a NUL follows each name */
+    struct broker_answer metadata_memory;
     uint64_t surveyed_ms; /* since 1970, before the partitions got their `end` */
     struct catalog catalog;
     struct kafka_caller k; /* its client is cli.client, and its err that of the import */
@@ -119,7 +122,7 @@ void import_say(struct import *im, const char *kind, const char *subject, const 
 void import_stop(struct import *im, struct import_partition *p, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 /* Returns CANCELLED after a signal. */
-replog_status import_check_signal(struct import *im);
+replog_status import_check_signal(replog_error *err);
 
 /* Runs one of the commands, and fails with im->k.err. */
 replog_status plan_print(struct import *im);

@@ -86,8 +86,8 @@ static int run(struct import *im, int verb) {
     cli_catch_signals();
     im->cli.uses_stored_names = true;
     /* Before cli_connect, whose hints for errors concern replog. */
-    int failed = connection_open(im) ? cli_failed(im->k.err.status, im->k.err.text)
-                                     : cli_connect(&im->cli, &options);
+    int failed = connection_open(im, &im->k.err) ? cli_failed(im->k.err.status, im->k.err.text)
+                                                 : cli_connect(&im->cli, &options);
     if (failed) connection_close(im);
     if (failed) return failed;
     im->k = kafka_caller_of(&im->cli, "target", "");

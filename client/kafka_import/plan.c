@@ -13,8 +13,9 @@
 enum { PLACES = 4, SAMPLE_BYTES = 256 << 10, GAP_BYTES = BLOCK_RECORD_HEADER_BYTES };
 
 static replog_status take_sample(void *user, struct import_partition *p,
-                                 const struct import_record *r) {
+                                 const struct import_record *r, replog_error *err) {
     replog_error why;
+    (void)err;
     if (client_check_record(r->op, r->key, r->value, true, &why))
         import_stop(user, p, "replog cannot take the record at offset %" PRIu64 ": %s", r->offset,
                     why.text);
@@ -44,7 +45,8 @@ static replog_status measure(struct import *im, double *sizes) {
             p->tally = 0;
         }
         if (source_read(
-                im, (struct source_reading){im->partitions, im->n_partitions, take_sample, im, 0}))
+                im, (struct source_reading){im->partitions, im->n_partitions, take_sample, im, 0},
+                &im->k.err))
             return im->k.err.status;
         EACH_TOPIC (im, t) {
             const struct import_partition *p = find_largest(t);

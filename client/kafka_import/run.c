@@ -24,8 +24,8 @@ static bool has_late_records(const struct import_partition *p) {
 
 replog_status run_load(struct import *im) {
     import_forget(im);
-    if (source_list(im) || topic_settings_fetch(im) || target_inspect(im) ||
-        source_survey(im, true))
+    if (source_list(im, &im->k.err) || topic_settings_fetch(im) || target_inspect(im, &im->k.err) ||
+        source_survey(im, true, &im->k.err))
         return im->k.err.status;
     if (im->n_topics == 0)
         return error_set(
@@ -43,7 +43,7 @@ replog_status run_load(struct import *im) {
 
 static replog_status pause_until(struct import *im, uint64_t until_ms) {
     while (clock_mono_ms() < until_ms && !cli_interrupted()) thread_sleep_ms(STEP_MS);
-    return import_check_signal(im);
+    return import_check_signal(&im->k.err);
 }
 
 /* ---- Rounds */
@@ -72,8 +72,9 @@ static void report(struct import *im) {
 }
 
 static replog_status run_round(struct import *im) {
-    return target_check_claim(im) || target_align(im) || transfer_round(im) || compare_round(im) ||
-                   target_save(im)
+    return target_check_claim(im, &im->k.err) || target_align(im, &im->k.err) ||
+                   transfer_round(im, &im->k.err) || compare_round(im, &im->k.err) ||
+                   target_save(im, &im->k.err)
                ? im->k.err.status
                : REPLOG_OK;
 }
@@ -84,7 +85,7 @@ static replog_status persist(struct import *im, replog_status (*command)(struct 
                              uint64_t patience_ms) {
     replog_error last = {0};
     uint64_t failed_ms = 0, n_done = 0;
-    if (target_claim(im)) return im->k.err.status;
+    if (target_claim(im, &im->k.err)) return im->k.err.status;
     for (replog_status status = run_load(im); !status || failed_ms;) {
         if (!status && !(status = command(im))) return REPLOG_OK;
         if (!failed_ms || im->n_copied + im->n_compared > n_done) failed_ms = clock_mono_ms();
@@ -97,7 +98,7 @@ static replog_status persist(struct import *im, replog_status (*command)(struct 
             import_say(im, "waiting", "to try again", "%s", im->k.err.text);
         last = im->k.err;
         im->explains = false;
-        if (pause_until(im, clock_mono_ms() + PAUSE_MS) || target_await(im, 0)) break;
+        if (pause_until(im, clock_mono_ms() + PAUSE_MS) || target_await(im, 0, &im->k.err)) break;
         status = run_load(im);
     }
     return im->k.err.status;
@@ -118,10 +119,11 @@ static replog_status follow(struct import *im) {
         }
         if (pause_until(im, lag ? 0 : began_ms + PAUSE_MS)) return REPLOG_CANCELLED;
         if (began_ms >= list_ms) {
-            if (source_check_list(im, &has_changed)) return im->k.err.status;
+            if (source_check_list(im, &has_changed, &im->k.err)) return im->k.err.status;
             list_ms = began_ms + LIST_MS;
         }
-        if (has_changed ? run_load(im) : source_survey(im, false)) return im->k.err.status;
+        if (has_changed ? run_load(im) : source_survey(im, false, &im->k.err))
+            return im->k.err.status;
     }
 }
 
@@ -191,12 +193,13 @@ static replog_status prove(struct import *im, struct rest *rests, size_t *n_grou
         report(im);
     } while (count_lag(im));
     if (im->n_problems) return REPLOG_OK;
-    if (pause_until(im, still_ms) || source_check_list(im, &has_changed)) return im->k.err.status;
+    if (pause_until(im, still_ms) || source_check_list(im, &has_changed, &im->k.err))
+        return im->k.err.status;
     if (has_changed)
         return error_set(&im->k.err, REPLOG_UNAVAILABLE,
                          "Kafka has other topics or partitions now");
-    if (source_survey(im, true) || target_check_claim(im) || target_align(im) ||
-        observe(im, later, n_groups) || target_list(im))
+    if (source_survey(im, true, &im->k.err) || target_check_claim(im, &im->k.err) ||
+        target_align(im, &im->k.err) || observe(im, later, n_groups) || target_list(im, &im->k.err))
         return im->k.err.status;
     EACH_PARTITION (im, p)
         if (partition_is_open(p))
@@ -209,7 +212,7 @@ static replog_status prove(struct import *im, struct rest *rests, size_t *n_grou
 static replog_status hand_over(struct import *im, const struct chosen_acls *acls) {
     EACH_TOPIC (im, t) {
         if (t->stage != STAGE_BEGUN) continue;
-        if (import_check_signal(im) ||
+        if (import_check_signal(&im->k.err) ||
             positions_commit(&t->positions, im->k.client, im->k.timeout_ms, t->name, &im->k.err))
             return im->k.err.status;
         if (t->positions.n_ahead)
@@ -220,9 +223,10 @@ static replog_status hand_over(struct import *im, const struct chosen_acls *acls
                 t->name);
     }
     EACH_TOPIC (im, t)
-        if (t->stage == STAGE_BEGUN && (import_check_signal(im) || topic_settings_apply(im, t)))
+        if (t->stage == STAGE_BEGUN &&
+            (import_check_signal(&im->k.err) || topic_settings_apply(im, t)))
             return im->k.err.status;
-    return acls_create(im, acls) ? im->k.err.status : target_release(im);
+    return acls_create(im, acls) ? im->k.err.status : target_release(im, &im->k.err);
 }
 
 static void print_proof(struct import *im, size_t n_groups, size_t n_acls) {

@@ -6,123 +6,248 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/hash.h"
-#include "client/kafka_import/connection.h"
+#include "kafka/batches/committed.h"
+
+#define LIST_OFFSETS BROKER_API(list_offsets, 2, 2, 7)
+#define FETCH        BROKER_API(fetch, 1, 4, 12)
 
 enum {
-    SURVEY_PARTITIONS = 512, /* in one request: the lists of librdkafka take quadratic time */
-    READ_PARTITIONS = 256,   /* at the same time */
-    POLL_MS = 100,
-    DRY_MS = 5, /* before wake_fetchers */
-    MENDED_PAUSE = 0x02020000,
+    NO_LEADER = -1,
+    CONSUMER = -1, /* in the place of a replica's id */
+    EARLIEST = -2,
+    LATEST = -1,
+    FETCH_PARTITIONS = 256,
+    FETCH_BYTES = 4 << 20,
+    PARTITION_BYTES = 1 << 20,
+    /* Each fetch asks for records that exist, so only a remote tier takes this time. Before Kafka
+     * 3.8, it is also the limit for reading from there. */
+    FETCH_WAIT_MS = SOURCE_TIMEOUT_MS / 2,
+    PAUSE_MS = 200,
     STALL_MS = 2 * SOURCE_TIMEOUT_MS
 };
 
+static replog_status fail(replog_error *err, int64_t code, const char *what) {
+    return error_set(err,
+                     code == KAFKA_TOPIC_AUTHORIZATION_FAILED ? REPLOG_PERMISSION_DENIED
+                                                              : REPLOG_UNAVAILABLE,
+                     "source: %.140s: %s", what, rd_kafka_err2str((rd_kafka_resp_err_t)code));
+}
+
+static replog_status fail_call(replog_error *err, const replog_error *why) {
+    return error_set(err, why->status, "source: %s", why->text);
+}
+
 /* ---- Topics */
 
-static replog_status ask_metadata(struct import *im, const rd_kafka_metadata_t **metadata) {
-    rd_kafka_resp_err_t code = rd_kafka_metadata(im->source, 1, NULL, metadata, SOURCE_TIMEOUT_MS);
-    return code ? connection_fail(im, code, "its topics") : REPLOG_OK;
+/* Kafka's names of topics have at most 249 bytes. */
+struct topic_name {
+    char text[256];
+};
+
+static struct topic_name name_of(struct slice name) {
+    struct topic_name copy = {""};
+    if (name.data) memcpy(copy.text, name.data, min_u64(name.size_bytes, sizeof copy.text - 1));
+    return copy;
+}
+
+static struct import_partition *find_partition(struct import_topic *t, int64_t index) {
+    return t && (uint64_t)index < t->n_partitions ? &t->partitions[index] : NULL;
+}
+
+/* Ignores the metadata of a broker that has not yet learnt of a change. */
+static void take_leaders(struct import_topic *t, const struct kafka_metadata_topic *listed) {
+    for (size_t i = 0; i < listed->partitions.n; i++) {
+        const struct kafka_metadata_partition *item = &listed->partitions.items[i];
+        struct import_partition *p = find_partition(t, item->partition_index);
+        if (!p || (item->leader_epoch >= 0 && item->leader_epoch < p->leader_epoch)) continue;
+        p->leader = item->leader_id;
+        p->leader_epoch = item->leader_epoch;
+    }
 }
 
 static int compare_topics(const void *a, const void *b) {
     return strcmp(((const struct import_topic *)a)->name, ((const struct import_topic *)b)->name);
 }
 
-replog_status source_list(struct import *im) {
-    if (ask_metadata(im, &im->metadata)) return im->k.err.status;
-    const rd_kafka_metadata_t *m = im->metadata;
-    char *cluster = rd_kafka_clusterid(im->source, SOURCE_TIMEOUT_MS);
-    if (!cluster) return connection_fail(im, RD_KAFKA_RESP_ERR__TIMED_OUT, "its cluster id");
-    im->source_id = hash64(cluster, strlen(cluster));
-    rd_kafka_mem_free(im->source, cluster);
-    size_t n_partitions = 0;
-    if (!(im->topics = calloc((size_t)m->topic_cnt + 1, sizeof *im->topics)))
-        return error_no_memory(&im->k.err, "the topics");
-    for (const rd_kafka_metadata_topic_t *t = m->topics; t < m->topics + m->topic_cnt; t++) {
-        if (!import_selects(im, t->topic)) continue;
-        if (t->err || t->partition_cnt < 1)
-            return connection_fail(im, t->err ? t->err : RD_KAFKA_RESP_ERR_LEADER_NOT_AVAILABLE,
-                                   t->topic);
-        im->topics[im->n_topics++] =
-            (struct import_topic){t->topic, .n_partitions = (size_t)t->partition_cnt};
-        n_partitions += (size_t)t->partition_cnt;
-    }
-    qsort(im->topics, im->n_topics, sizeof *im->topics, compare_topics);
-    if (!(im->partitions = calloc(n_partitions + 1, sizeof *im->partitions)))
-        return error_no_memory(&im->k.err, "the partitions");
-    EACH_TOPIC (im, t) {
-        if (!(t->handle = rd_kafka_topic_new(im->source, t->name, NULL)))
-            return connection_fail(im, rd_kafka_last_error(), t->name);
-        t->partitions = im->partitions + im->n_partitions;
-        for (size_t i = 0; i < t->n_partitions; i++)
-            im->partitions[im->n_partitions++] =
-                (struct import_partition){.topic = t, .index = (int32_t)i};
-    }
+static replog_status add_topic(struct import *im, struct kafka_metadata_topic *listed,
+                               replog_error *err) {
+    char *name = kafka_allocate(&im->metadata_memory.arena, listed->name.size_bytes + 1, 1);
+    if (!name) return error_no_memory(err, "the topics");
+    if (listed->name.data) memcpy(name, listed->name.data, listed->name.size_bytes);
+    listed->name = slice_of_text(name);
+    if (!import_selects(im, name)) return REPLOG_OK;
+    if (listed->error_code || !listed->partitions.n)
+        return fail(err, listed->error_code ? listed->error_code : KAFKA_LEADER_NOT_AVAILABLE,
+                    name);
+    im->topics[im->n_topics++] =
+        (struct import_topic){name, .id = listed->topic_id, .n_partitions = listed->partitions.n};
     return REPLOG_OK;
 }
 
-replog_status source_check_list(struct import *im, bool *has_changed) {
-    const rd_kafka_metadata_t *m;
-    size_t n = 0;
-    if (ask_metadata(im, &m)) return im->k.err.status;
-    *has_changed = false;
-    for (const rd_kafka_metadata_topic_t *t = m->topics; t < m->topics + m->topic_cnt; t++) {
-        if (!import_selects(im, t->topic)) continue;
-        const struct import_topic *known = import_find(im, t->topic);
-        *has_changed |= !known || known->n_partitions != (size_t)t->partition_cnt;
-        n++;
+replog_status source_list(struct import *im, replog_error *err) {
+    const struct kafka_metadata_reply *m = &im->metadata;
+    replog_error why;
+    size_t n_partitions = 0;
+    if (brokers_describe(&im->brokers, NULL, 0, &im->metadata_memory, &im->metadata, &why))
+        return fail_call(err, &why);
+    if (!m->cluster_id.size_bytes)
+        return error_set(err, REPLOG_UNAVAILABLE, "source: it has no cluster id");
+    im->source_id = hash64(m->cluster_id.data, m->cluster_id.size_bytes);
+    if (!(im->topics = calloc(m->topics.n + 1, sizeof *im->topics)))
+        return error_no_memory(err, "the topics");
+    for (size_t i = 0; i < m->topics.n; i++) {
+        replog_status status = add_topic(im, &m->topics.items[i], err);
+        if (status) return status;
     }
-    *has_changed |= n != im->n_topics;
-    rd_kafka_metadata_destroy(m);
+    qsort(im->topics, im->n_topics, sizeof *im->topics, compare_topics);
+    EACH_TOPIC (im, t) n_partitions += t->n_partitions;
+    if (!(im->partitions = calloc(n_partitions + 1, sizeof *im->partitions)))
+        return error_no_memory(err, "the partitions");
+    EACH_TOPIC (im, t) {
+        t->partitions = im->partitions + im->n_partitions;
+        for (size_t i = 0; i < t->n_partitions; i++)
+            im->partitions[im->n_partitions++] =
+                (struct import_partition){.topic = t, .index = (int32_t)i, .leader = NO_LEADER};
+    }
+    for (size_t i = 0; i < m->topics.n; i++)
+        take_leaders(import_find(im, name_of(m->topics.items[i].name).text), &m->topics.items[i]);
     return REPLOG_OK;
+}
+
+/* Renews the leaders. Counts the topics that are still the same, and the selected ones. */
+static replog_status renew(struct import *im, size_t *n_same, size_t *n_selected,
+                           replog_error *err) {
+    struct broker_answer answer = {0};
+    struct kafka_metadata_reply m;
+    replog_error why;
+    replog_status status = brokers_describe(&im->brokers, NULL, 0, &answer, &m, &why);
+    *n_same = *n_selected = 0;
+    for (size_t i = 0; !status && i < m.topics.n; i++) {
+        const struct kafka_metadata_topic *listed = &m.topics.items[i];
+        const struct topic_name name = name_of(listed->name);
+        struct import_topic *t = import_find(im, name.text);
+        *n_selected += t || import_selects(im, name.text);
+        if (!t || memcmp(&t->id, &listed->topic_id, sizeof t->id) != 0) continue;
+        *n_same += t->n_partitions == listed->partitions.n;
+        take_leaders(t, listed);
+    }
+    broker_answer_free(&answer);
+    return status ? fail_call(err, &why) : REPLOG_OK;
+}
+
+replog_status source_check_list(struct import *im, bool *has_changed, replog_error *err) {
+    size_t n_same, n_selected;
+    replog_status status = renew(im, &n_same, &n_selected, err);
+    *has_changed = n_same != im->n_topics || n_selected != im->n_topics;
+    return status;
+}
+
+/* Prepares the repetition of a request that has failed with *why. Otherwise returns that error. */
+static replog_status recover(struct import *im, uint64_t until_ms, const replog_error *why,
+                             replog_error *err) {
+    size_t n_same, n_selected;
+    if (why->status == REPLOG_UNAVAILABLE) thread_sleep_ms(PAUSE_MS);
+    if (import_check_signal(err)) return REPLOG_CANCELLED;
+    bool is_hopeless = why->status != REPLOG_UNAVAILABLE || clock_mono_ms() > until_ms ||
+                       (!renew(im, &n_same, &n_selected, NULL) && n_same != im->n_topics);
+    return is_hopeless ? error_copy(err, why) : REPLOG_OK;
+}
+
+static replog_status call_leader(struct import *im, const struct import_partition *p,
+                                 struct broker_api api, const void *request,
+                                 struct broker_answer *answer, void *reply, replog_error *err) {
+    replog_error why;
+    if (p->leader < 0) return fail(err, KAFKA_LEADER_NOT_AVAILABLE, partition_log(p).text);
+    return brokers_call(&im->brokers, p->leader, api, request, answer, reply, &why)
+               ? fail_call(err, &why)
+               : REPLOG_OK;
 }
 
 /* ---- Offsets */
 
 enum bound { BOUND_LOW, BOUND_END, BOUND_HIGH };
 
-static replog_status find_bounds(struct import *im, struct import_partition *partitions, size_t n,
-                                 enum bound bound) {
-    rd_kafka_topic_partition_list_t *list = rd_kafka_topic_partition_list_new((int)n);
-    for (struct import_partition *p = partitions; p < partitions + n; p++) {
-        if (p->topic->stage == STAGE_REFUSED) continue;
-        rd_kafka_topic_partition_t *item =
-            rd_kafka_topic_partition_list_add(list, p->topic->name, p->index);
-        item->offset = bound == BOUND_LOW ? RD_KAFKA_OFFSET_BEGINNING : RD_KAFKA_OFFSET_END;
+struct survey {
+    struct import *im;
+    enum bound bound;
+    struct kafka_list_topic *topics;
+    struct kafka_list_partition *items;
+    bool *is_found; /* for each partition */
+    struct broker_answer answer;
+};
+
+static replog_status take_bounds(struct survey *s, const struct kafka_listed_topic *listed,
+                                 replog_error *err) {
+    struct import_topic *t = import_find(s->im, name_of(listed->name).text);
+    replog_status status = REPLOG_OK;
+    for (size_t i = 0; i < listed->partitions.n; i++) {
+        const struct kafka_listed_partition *item = &listed->partitions.items[i];
+        struct import_partition *p = find_partition(t, item->partition_index);
+        if (!p) continue;
+        if (item->error_code || item->offset < 0) {
+            status = fail(err, item->error_code ? item->error_code : KAFKA_LEADER_NOT_AVAILABLE,
+                          partition_log(p).text);
+            continue;
+        }
+        *(s->bound == BOUND_LOW   ? &p->low
+          : s->bound == BOUND_END ? &p->end
+                                  : &p->high) = (uint64_t)item->offset;
+        s->is_found[p - s->im->partitions] = true;
     }
-    rd_kafka_t *handle = bound == BOUND_HIGH ? im->uncommitted : im->source;
-    rd_kafka_resp_err_t code = list->cnt
-                                   ? rd_kafka_offsets_for_times(handle, list, SOURCE_TIMEOUT_MS)
-                                   : RD_KAFKA_RESP_ERR_NO_ERROR;
-    for (const rd_kafka_topic_partition_t *item = list->elems;
-         !code && item < list->elems + list->cnt; item++) {
-        struct import_partition *p = &import_find(im, item->topic)->partitions[item->partition];
-        code = item->err || item->offset >= 0 ? item->err : RD_KAFKA_RESP_ERR_LEADER_NOT_AVAILABLE;
-        *(bound == BOUND_LOW   ? &p->low
-          : bound == BOUND_END ? &p->end
-                               : &p->high) = (uint64_t)item->offset;
-    }
-    rd_kafka_topic_partition_list_destroy(list);
-    return code ? connection_fail(im, code, "the offsets of its partitions") : REPLOG_OK;
+    return status;
 }
 
-replog_status source_survey(struct import *im, bool finds_high) {
+/* Asks for that partition, and for all others with its leader that lack their bound. */
+static replog_status ask_leader(struct survey *s, const struct import_partition *first,
+                                replog_error *err) {
+    struct import *im = s->im;
+    struct kafka_list_offsets_request request = {CONSUMER, s->bound != BOUND_HIGH, {s->topics, 0}};
+    struct kafka_list_offsets_reply reply = {0};
+    struct kafka_list_partition *item = s->items;
+    EACH_TOPIC (im, t) {
+        struct kafka_list_topic asked = {slice_of_text(t->name), {item, 0}};
+        EACH_PARTITION (t, p)
+            if (p->leader == first->leader && !s->is_found[p - im->partitions])
+                *item++ = (struct kafka_list_partition){
+                    p->index, -1, s->bound == BOUND_LOW ? EARLIEST : LATEST, 0};
+        asked.partitions.n = (size_t)(item - asked.partitions.items);
+        if (asked.partitions.n) s->topics[request.topics.n++] = asked;
+    }
+    replog_status status = call_leader(im, first, LIST_OFFSETS, &request, &s->answer, &reply, err);
+    for (size_t i = 0; !status && i < reply.topics.n; i++)
+        status = take_bounds(s, &reply.topics.items[i], err);
+    if (status || s->is_found[first - im->partitions]) return status;
+    return fail(err, KAFKA_UNKNOWN_TOPIC, partition_log(first).text);
+}
+
+static replog_status find_bounds(struct survey *s, replog_error *err) {
+    struct import *im = s->im;
+    uint64_t until_ms = clock_mono_ms() + SOURCE_TIMEOUT_MS;
+    replog_status status = REPLOG_OK;
+    replog_error why;
+    EACH_PARTITION (im, p) s->is_found[p - im->partitions] = p->topic->stage == STAGE_REFUSED;
+    EACH_PARTITION (im, p)
+        while (!status && !s->is_found[p - im->partitions])
+            if (ask_leader(s, p, &why)) status = recover(im, until_ms, &why, err);
+    return status;
+}
+
+replog_status source_survey(struct import *im, bool finds_high, replog_error *err) {
+    struct survey s = {im, BOUND_LOW, .topics = calloc(im->n_topics + 1, sizeof *s.topics),
+                       .items = calloc(im->n_partitions + 1, sizeof *s.items),
+                       .is_found = calloc(im->n_partitions + 1, sizeof *s.is_found)};
+    replog_status status = REPLOG_OK;
     im->surveyed_ms = clock_wall_us() / 1000;
-    (void)rd_kafka_poll(im->source, 0);
-    (void)rd_kafka_poll(im->uncommitted, 0);
-    for (size_t at = 0; at < im->n_partitions; at += SURVEY_PARTITIONS)
-        for (enum bound b = BOUND_LOW; b <= (finds_high ? BOUND_HIGH : BOUND_END); b++)
-            if (find_bounds(im, im->partitions + at,
-                            min_u64(im->n_partitions - at, SURVEY_PARTITIONS), b))
-                return im->k.err.status;
+    (void)rd_kafka_poll(im->source, 0); /* discards old errors of its connections */
     im->source_error = (replog_error){0};
-    return REPLOG_OK;
-}
-
-bool source_has_grown(struct import *im, const struct import_partition *p) {
-    int64_t low, high;
-    return !rd_kafka_get_watermark_offsets(im->source, p->topic->name, p->index, &low, &high) &&
-           high > (int64_t)p->end;
+    for (; !status && s.bound <= (finds_high ? BOUND_HIGH : BOUND_END); s.bound++)
+        status = s.topics && s.items && s.is_found ? find_bounds(&s, err)
+                                                   : error_no_memory(err, "the offsets");
+    free(s.topics);
+    free(s.items);
+    free(s.is_found);
+    broker_answer_free(&s.answer);
+    return status;
 }
 
 /* ---- Records */
@@ -130,137 +255,148 @@ bool source_has_grown(struct import *im, const struct import_partition *p) {
 struct read {
     struct import *im;
     struct source_reading of;
-    rd_kafka_queue_t *queue;
     replog_extras *extras;
-    struct import_topic *topic; /* of the last message */
-    size_t first, n_passed, n_reading;
+    struct broker_answer answer;
+    struct import_partition *partition; /* of `committed` */
+    struct kafka_committed committed;
+    bool has_moved;       /* the last fetch has raised a `from`, or stopped a partition */
+    replog_error failure; /* ends the read */
+    replog_error delay;   /* of the last fetch, which is then repeated */
 };
 
-static replog_status convert(const rd_kafka_message_t *m, replog_extras *x,
-                             struct import_record *record, replog_error *err) {
-    rd_kafka_headers_t *headers = NULL;
-    const char *name;
-    const void *value;
-    size_t n;
-    *record = (struct import_record){(uint64_t)m->offset,
-                                     m->key_len && !m->payload ? REPLOG_OP_DELETE : REPLOG_OP_PUT,
-                                     {m->key, m->key_len},
-                                     {m->payload, m->len},
-                                     x};
+static replog_status convert(const struct kafka_record *r, replog_extras *x, replog_error *err) {
+    struct slice headers = r->extras.headers;
+    replog_status status = REPLOG_OK;
     replog_extras_clear(x);
-    rd_kafka_resp_err_t code = rd_kafka_message_headers(m, &headers);
-    if (code && code != RD_KAFKA_RESP_ERR__NOENT)
-        return error_set(err, REPLOG_DATA_LOSS, "its headers are malformed");
-    for (size_t i = 0; !code && !rd_kafka_header_get_all(headers, i, &name, &value, &n); i++)
-        if (replog_extras_add_header(x, name, strlen(name), value, n, err)) return err->status;
-    replog_extras_set_event_time(x, rd_kafka_message_timestamp(m, NULL));
-    if (m->key && !m->key_len) replog_extras_set_empty_key(x, true);
-    if (!m->key_len && !m->payload) replog_extras_set_null_value(x, true);
-    return REPLOG_OK;
+    for (struct record_header h; !status && extras_next_header(&headers, &h);)
+        status = replog_extras_add_header(x, (const char *)h.name.data, h.name.size_bytes,
+                                          h.is_null ? NULL : h.value.data, h.value.size_bytes, err);
+    replog_extras_set_event_time(x, r->extras.time_ms);
+    if (r->extras.flags & EXTRA_EMPTY_KEY) replog_extras_set_empty_key(x, true);
+    if (r->extras.flags & EXTRA_NULL_VALUE) replog_extras_set_null_value(x, true);
+    return status;
 }
 
-/* After some errors, librdkafka continues with the next batch. So each one ends the read. */
-static replog_status take_error(struct import *im, struct import_partition *p,
-                                const rd_kafka_message_t *m) {
-    bool lasts =
-        m->err == RD_KAFKA_RESP_ERR__BAD_MSG || m->err == RD_KAFKA_RESP_ERR__BAD_COMPRESSION ||
-        m->err == RD_KAFKA_RESP_ERR__NOT_IMPLEMENTED || m->err == RD_KAFKA_RESP_ERR_INVALID_MSG ||
-        m->err == RD_KAFKA_RESP_ERR_MSG_SIZE_TOO_LARGE ||
-        m->err == RD_KAFKA_RESP_ERR_TOPIC_AUTHORIZATION_FAILED;
-    if (!lasts) return connection_fail(im, m->err, partition_log(p).text);
-    import_stop(im, p, "Kafka does not deliver offset %" PRIu64 ": %s", p->from,
-                rd_kafka_message_errstr(m));
-    return REPLOG_OK;
-}
-
-static replog_status take_message(struct read *r, struct import_partition *p,
-                                  const rd_kafka_message_t *m) {
-    uint64_t offset = (uint64_t)m->offset;
-    struct import_record record;
+static void take_record(void *user, uint64_t offset, const struct kafka_record *record,
+                        enum kafka_codec codec) {
+    struct read *r = user;
+    struct import_partition *p = r->partition;
+    const struct import_record converted = {offset,        record->op, record->key,
+                                            record->value, r->extras,  codec};
     replog_error why;
-    if (m->err && m->err != RD_KAFKA_RESP_ERR__PARTITION_EOF) return take_error(r->im, p, m);
-    if (offset < p->from) return REPLOG_OK;
-    p->from = min_u64(offset, p->to);
-    if (m->err || p->from == p->to) return REPLOG_OK;
-    if (convert(m, r->extras, &record, &why)) {
-        import_stop(r->im, p, "the record at offset %" PRIu64 ": %s", offset, why.text);
-        return REPLOG_OK;
+    p->from = offset + 1;
+    if (convert(record, r->extras, &why) || r->of.visit(r->of.user, p, &converted, &why))
+        r->failure = why;
+    r->committed.end_offset = r->failure.status || p->is_stopped ? 0 : p->to;
+}
+
+static bool is_due(const struct import_partition *p) {
+    return p->from < p->to && !p->is_stopped;
+}
+
+static void take_error(struct read *r, struct import_partition *p, int64_t code) {
+    bool lasts = code == KAFKA_CORRUPT_MESSAGE || code == KAFKA_UNSUPPORTED_COMPRESSION_TYPE ||
+                 code == KAFKA_TOPIC_AUTHORIZATION_FAILED;
+    if (lasts)
+        import_stop(r->im, p, "Kafka does not deliver offset %" PRIu64 ": %s", p->from,
+                    rd_kafka_err2str((rd_kafka_resp_err_t)code));
+    else
+        (void)fail(code == KAFKA_OFFSET_OUT_OF_RANGE ? &r->failure : &r->delay, code,
+                   partition_log(p).text);
+}
+
+static void take_batches(struct read *r, struct import_partition *p,
+                         struct kafka_fetched_partition *fetched) {
+    replog_error why;
+    r->partition = p;
+    r->committed = (struct kafka_committed){p->from, p->to, take_record, r};
+    p->fetched_high = (uint64_t)fetched->high_watermark;
+    replog_status status = kafka_committed_visit(&r->committed, fetched, &why);
+    p->from = r->committed.offset;
+    if (status == REPLOG_RESOURCE_EXHAUSTED)
+        r->failure = why;
+    else if (status && !r->failure.status)
+        import_stop(r->im, p,
+                    "replog cannot take the record at offset %" PRIu64 ": %s. " SOURCE_LEAVE_OUT,
+                    p->from, why.text);
+}
+
+static void take_topic(struct read *r, const struct kafka_fetched_topic *fetched) {
+    struct import_topic *t = import_find(r->im, name_of(fetched->name).text);
+    for (size_t i = 0; i < fetched->partitions.n && !r->failure.status; i++) {
+        struct kafka_fetched_partition *item = &fetched->partitions.items[i];
+        struct import_partition *p = find_partition(t, item->partition_index);
+        if (!p || p < r->of.partitions || p >= r->of.partitions + r->of.n_partitions || !is_due(p))
+            continue;
+        uint64_t from = p->from;
+        if (item->error_code)
+            take_error(r, p, item->error_code);
+        else
+            take_batches(r, p, item);
+        r->has_moved |= p->from > from || p->is_stopped;
     }
-    p->from++;
-    return r->of.visit(r->of.user, p, &record);
 }
 
-static void end_partition(struct read *r, struct import_partition *p) {
-    (void)rd_kafka_consume_stop(p->topic->handle, p->index);
-    p->is_reading = false;
-    r->n_reading--;
-}
-
-static replog_status begin_partitions(struct read *r) {
-    while (r->n_reading < READ_PARTITIONS && r->n_passed < r->of.n_partitions) {
-        struct import_partition *p =
-            &r->of.partitions[(r->first + r->n_passed++) % r->of.n_partitions];
-        if (p->from >= p->to || p->is_stopped) continue;
-        if (rd_kafka_consume_start_queue(p->topic->handle, p->index, (int64_t)p->from, r->queue))
-            return connection_fail(r->im, rd_kafka_last_error(), partition_log(p).text);
-        p->is_reading = true;
-        r->n_reading++;
+/* Fetches the partition at that place, and further ones with its leader. Only the first one is sure
+ * to get a whole batch, or records of a remote tier. */
+static void fetch(struct read *r, size_t place) {
+    struct kafka_fetch_topic topics[FETCH_PARTITIONS];
+    struct kafka_fetch_partition items[FETCH_PARTITIONS];
+    struct kafka_fetch_request request = {.replica_id = CONSUMER,
+                                          .max_wait_ms = FETCH_WAIT_MS,
+                                          .min_bytes = 1,
+                                          .max_bytes = FETCH_BYTES,
+                                          .isolation_level = 1,
+                                          .session_epoch = -1,
+                                          .topics = {topics, 0},
+                                          .rack_id = slice_of_text("")};
+    struct kafka_fetch_reply reply = {0};
+    const struct import_partition *first = &r->of.partitions[place], *last = NULL;
+    for (size_t i = 0, n = 0; i < r->of.n_partitions && n < FETCH_PARTITIONS; i++) {
+        const struct import_partition *p = &r->of.partitions[(place + i) % r->of.n_partitions];
+        if (!is_due(p) || p->leader != first->leader) continue;
+        if (!last || last->topic != p->topic)
+            topics[request.topics.n++] =
+                (struct kafka_fetch_topic){slice_of_text(p->topic->name), {&items[n], 0}};
+        topics[request.topics.n - 1].partitions.n++;
+        items[n++] =
+            (struct kafka_fetch_partition){p->index, -1, (int64_t)p->from, -1, -1, PARTITION_BYTES};
+        last = p;
     }
-    return REPLOG_OK;
+    r->has_moved = false;
+    r->delay.status = REPLOG_OK;
+    if (call_leader(r->im, first, FETCH, &request, &r->answer, &reply, &r->delay)) return;
+    if (reply.error_code) (void)fail(&r->delay, reply.error_code, partition_log(first).text);
+    for (size_t i = 0; i < reply.responses.n; i++) take_topic(r, &reply.responses.items[i]);
+    if (!r->has_moved && !r->delay.status)
+        (void)error_set(&r->delay, REPLOG_UNAVAILABLE,
+                        "source: %s: Kafka sends nothing from offset %" PRIu64 " on",
+                        partition_log(first).text, first->from);
 }
 
-static replog_status dispatch(struct read *r, const rd_kafka_message_t *m) {
-    if (m->rkt && (!r->topic || r->topic->handle != m->rkt))
-        r->topic = import_find(r->im, rd_kafka_topic_name(m->rkt));
-    if (!m->rkt || !r->topic || (size_t)m->partition >= r->topic->n_partitions)
-        return m->err ? connection_fail(r->im, m->err, "its records") : REPLOG_OK;
-    struct import_partition *p = &r->topic->partitions[m->partition];
-    if (!p->is_reading) return REPLOG_OK;
-    replog_status status = take_message(r, p, m);
-    if (status || (p->from < p->to && !p->is_stopped)) return status;
-    end_partition(r, p);
-    return begin_partitions(r);
+/* Moves *place to the next partition with offsets to read. Returns false if none has any. */
+static bool find_due(const struct source_reading *of, size_t *place) {
+    for (size_t i = 0; i < of->n_partitions; i++, ++*place)
+        if (is_due(&of->partitions[ *place %= of->n_partitions])) return true;
+    return false;
 }
 
-/* After its queue was full, librdkafka before 2.2 fetches again only a second later, or when it has
- * another request for that broker. */
-static void wake_fetchers(struct read *r) {
-    rd_kafka_topic_partition_list_t *list = rd_kafka_topic_partition_list_new((int)r->n_reading);
-    EACH_PARTITION (&r->of, p)
-        if (p->is_reading)
-            rd_kafka_topic_partition_list_add(list, p->topic->name, p->index)->offset =
-                RD_KAFKA_OFFSET_END;
-    (void)rd_kafka_offsets_for_times(r->im->source, list, POLL_MS);
-    rd_kafka_topic_partition_list_destroy(list);
-}
-
-replog_status source_read(struct import *im, struct source_reading reading) {
-    struct read r = {im, reading, rd_kafka_queue_new(im->source), replog_extras_new(),
-                     .first = reading.limit_ms ? im->turn : 0};
+replog_status source_read(struct import *im, struct source_reading reading, replog_error *err) {
+    struct read r = {im, reading, .extras = replog_extras_new()};
     uint64_t began_ms = clock_mono_ms(), moved_ms = began_ms;
-    replog_status status =
-        r.extras ? begin_partitions(&r) : error_no_memory(&im->k.err, "a record");
-    while (!status && r.n_reading && !(status = import_check_signal(im))) {
-        bool may_pause = !moved_ms && rd_kafka_version() < MENDED_PAUSE;
-        rd_kafka_message_t *m = rd_kafka_consume_queue(r.queue, may_pause ? DRY_MS : POLL_MS);
-        uint64_t now_ms = clock_mono_ms();
-        if (m) {
-            status = dispatch(&r, m);
-            rd_kafka_message_destroy(m);
-            moved_ms = 0; /* the visitor may have waited long */
-        } else if (!moved_ms) {
-            moved_ms = now_ms;
-            if (may_pause) wake_fetchers(&r);
-        } else if (now_ms > moved_ms + STALL_MS) {
-            status = connection_fail(im, RD_KAFKA_RESP_ERR__TIMED_OUT, "its records");
-        }
-        if (m && reading.limit_ms && now_ms > began_ms + reading.limit_ms) break;
+    size_t place = reading.limit_ms ? im->turn : 0;
+    replog_status status = r.extras ? REPLOG_OK : error_no_memory(err, "a record");
+    while (!status && find_due(&reading, &place) && !(status = import_check_signal(err))) {
+        fetch(&r, place++);
+        if (r.has_moved) moved_ms = clock_mono_ms();
+        if (r.failure.status)
+            status = error_copy(err, &r.failure);
+        else if (r.delay.status)
+            status = recover(im, moved_ms + STALL_MS, &r.delay, err);
+        if (reading.limit_ms && moved_ms > began_ms + reading.limit_ms) break;
     }
-    EACH_PARTITION (&reading, p)
-        if (p->is_reading) end_partition(&r, p);
-    if (reading.limit_ms && reading.n_partitions)
-        im->turn = (r.first + r.n_passed) % reading.n_partitions;
-    rd_kafka_queue_destroy(r.queue);
+    if (reading.limit_ms) im->turn = place;
+    broker_answer_free(&r.answer);
     replog_extras_free(r.extras);
     return status;
 }

@@ -26,41 +26,41 @@ struct head {
 
 /* ---- The session */
 
-replog_status target_claim(struct import *im) {
+replog_status target_claim(struct import *im, replog_error *err) {
     const replog_log_settings settings = {.retain_bytes = STATE_LOG_BYTES};
     replog_session session;
-    client_halt_at_failure(im->k.client);
-    if (replog_create_log(im->k.client, IMPORT_LOG, &settings, 0, NULL, NULL, &im->k.err) ||
-        replog_get_session(im->k.client, 0, &session, &im->k.err))
-        return im->k.err.status;
+    client_halt_at_failure(im->cli.client);
+    if (replog_create_log(im->cli.client, IMPORT_LOG, &settings, 0, NULL, NULL, err) ||
+        replog_get_session(im->cli.client, 0, &session, err))
+        return err->status;
     im->session = session.session;
     return REPLOG_OK;
 }
 
-replog_status target_check_claim(struct import *im) {
+replog_status target_check_claim(struct import *im, replog_error *err) {
     replog_session *all;
     size_t n;
     bool is_owner = false;
-    if (replog_list_sessions(im->k.client, 0, &all, &n, &im->k.err)) return im->k.err.status;
+    if (replog_list_sessions(im->cli.client, 0, &all, &n, err)) return err->status;
     for (size_t i = 0; i < n; i++) is_owner |= all[i].session == im->session;
     free(all);
     if (is_owner) return REPLOG_OK;
-    return error_set(&im->k.err, REPLOG_FAILED_PRECONDITION,
+    return error_set(err, REPLOG_FAILED_PRECONDITION,
                      "another replog-import has taken over: a cluster has one at a time");
 }
 
-replog_status target_await(struct import *im, uint64_t appends) {
-    replog_error err;
+replog_status target_await(struct import *im, uint64_t appends, replog_error *err) {
+    replog_error why;
     for (uint64_t waited_ms = STEP_MS;
-         window_await(&im->window, im->k.client, appends, STEP_MS, &err); waited_ms += STEP_MS) {
-        if (err.status != REPLOG_DEADLINE_EXCEEDED)
-            return target_check_claim(im) == REPLOG_FAILED_PRECONDITION
+         window_await(&im->window, im->cli.client, appends, STEP_MS, &why); waited_ms += STEP_MS) {
+        if (why.status != REPLOG_DEADLINE_EXCEEDED)
+            return target_check_claim(im, err) == REPLOG_FAILED_PRECONDITION
                        ? REPLOG_FAILED_PRECONDITION
-                       : error_set(&im->k.err, REPLOG_ABORTED, "target: %s", err.text);
-        if (import_check_signal(im)) return REPLOG_CANCELLED;
+                       : error_set(err, REPLOG_ABORTED, "target: %s", why.text);
+        if (import_check_signal(err)) return REPLOG_CANCELLED;
         if (waited_ms == PATIENCE_MS)
             import_say(im, "waiting", "target", "it takes no records: %s",
-                       client_last_failure(im->k.client).text);
+                       client_last_failure(im->cli.client).text);
     }
     return REPLOG_OK;
 }
@@ -68,7 +68,7 @@ replog_status target_await(struct import *im, uint64_t appends) {
 /* ---- The saved state */
 
 static replog_status save_topic(struct import *im, struct import_topic *t, replog_batch *batch,
-                                bool is_finished) {
+                                bool is_finished, replog_error *err) {
     struct buffer value = {0};
     replog_client *log = NULL;
     buffer_u64(&value, im->source_id);
@@ -82,13 +82,13 @@ static replog_status save_topic(struct import *im, struct import_topic *t, replo
         for (size_t i = 0; i < RECEIPT_BYTES / 8; i++) buffer_u64(&value, numbers[i]);
         hash = hash128(numbers, RECEIPT_BYTES - 8, hash).low; /* the time alone is no change */
     }
-    replog_status status = value.failed ? error_no_memory(&im->k.err, "the state") : REPLOG_OK;
+    replog_status status = value.failed ? error_no_memory(err, "the state") : REPLOG_OK;
     if (!status && hash != t->saved_hash &&
         !(status = replog_batch_put(batch, t->name, strlen(t->name), value.data, value.size_bytes,
-                                    &im->k.err)) &&
-        !(status = replog_client_log(im->k.client, IMPORT_LOG, &log, &im->k.err))) {
+                                    err)) &&
+        !(status = replog_client_log(im->cli.client, IMPORT_LOG, &log, err))) {
         window_send(&im->window, log, batch, (replog_append_options){0});
-        status = target_await(im, REPLOG_MAX_INFLIGHT - 1);
+        status = target_await(im, REPLOG_MAX_INFLIGHT - 1, err);
         t->saved_hash = hash;
     }
     replog_client_close(log);
@@ -96,17 +96,17 @@ static replog_status save_topic(struct import *im, struct import_topic *t, replo
     return status;
 }
 
-static replog_status save(struct import *im, bool is_finished) {
+static replog_status save(struct import *im, bool is_finished, replog_error *err) {
     replog_batch *batch = replog_batch_new();
-    replog_status status = batch ? REPLOG_OK : error_no_memory(&im->k.err, "a batch");
+    replog_status status = batch ? REPLOG_OK : error_no_memory(err, "a batch");
     EACH_TOPIC (im, t)
-        if (!status && t->stage == STAGE_BEGUN) status = save_topic(im, t, batch, is_finished);
+        if (!status && t->stage == STAGE_BEGUN) status = save_topic(im, t, batch, is_finished, err);
     replog_batch_free(batch);
-    return status ? status : target_await(im, 0);
+    return status ? status : target_await(im, 0, err);
 }
 
-replog_status target_save(struct import *im) {
-    return save(im, false);
+replog_status target_save(struct import *im, replog_error *err) {
+    return save(im, false, err);
 }
 
 static const struct listed_log *find_log(const struct import *im, const char *topic,
@@ -161,14 +161,14 @@ static void take_state(struct import *im, const replog_pair *pair) {
             "replog has this topic from another cluster of Kafka: check --from, or " IMPORT_AGAIN);
 }
 
-static replog_status load_states(struct import *im) {
+static replog_status load_states(struct import *im, replog_error *err) {
     replog_client *log = NULL;
     replog_scan *scan = NULL;
     replog_pair pair;
     if (!catalog_log(&im->catalog, slice_of_text(IMPORT_LOG))) return REPLOG_OK;
-    replog_status status = replog_client_log(im->k.client, IMPORT_LOG, &log, &im->k.err);
-    if (!status) status = replog_scan_open(log, NULL, &scan, &im->k.err);
-    while (!status && !(status = replog_scan_next(scan, &pair, &im->k.err))) take_state(im, &pair);
+    replog_status status = replog_client_log(im->cli.client, IMPORT_LOG, &log, err);
+    if (!status) status = replog_scan_open(log, NULL, &scan, err);
+    while (!status && !(status = replog_scan_next(scan, &pair, err))) take_state(im, &pair);
     replog_scan_close(scan);
     replog_client_close(log);
     return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
@@ -210,14 +210,14 @@ static const char *inspect_logs(struct import *im, struct import_topic *t) {
     return NULL;
 }
 
-replog_status target_list(struct import *im) {
+replog_status target_list(struct import *im, replog_error *err) {
     free(im->catalog.logs);
     im->catalog = (struct catalog){0};
-    return client_list_logs(im->k.client, NULL, 0, &im->catalog.logs, &im->catalog.n, &im->k.err);
+    return client_list_logs(im->cli.client, NULL, 0, &im->catalog.logs, &im->catalog.n, err);
 }
 
-replog_status target_inspect(struct import *im) {
-    if (target_list(im) || load_states(im)) return im->k.err.status;
+replog_status target_inspect(struct import *im, replog_error *err) {
+    if (target_list(im, err) || load_states(im, err)) return err->status;
     size_t n_logs = im->catalog.n + !catalog_log(&im->catalog, slice_of_text(IMPORT_LOG));
     EACH_TOPIC (im, t) {
         if (t->stage > STAGE_BEGUN) continue;
@@ -230,7 +230,7 @@ replog_status target_inspect(struct import *im) {
     }
     if (n_logs <= REPLOG_MAX_LOGS) return REPLOG_OK;
     return error_set(
-        &im->k.err, REPLOG_FAILED_PRECONDITION,
+        err, REPLOG_FAILED_PRECONDITION,
         "the import needs %zu logs, limit %u: each partition is one, and each unfinished "
         "topic has one more. Choose fewer with --topics",
         n_logs, REPLOG_MAX_LOGS);
@@ -239,7 +239,7 @@ replog_status target_inspect(struct import *im) {
 /* ---- Changes */
 
 /* The log has no retention, so it neither drops nor compacts the appended records. */
-static replog_status create_log(struct import *im, struct import_partition *p) {
+static replog_status create_log(struct import *im, struct import_partition *p, replog_error *err) {
     struct settings s = p->topic->settings;
     struct log_record record = settings_record(&s);
     struct listed_log log;
@@ -252,48 +252,54 @@ static replog_status create_log(struct import *im, struct import_partition *p) {
     if (!record.topic[TOPIC_COMPRESSION]) record.topic_mask &= ~(1u << TOPIC_COMPRESSION);
     s.own |= UINT64_C(1) << SETTING_MAX_BYTES;
     record.max_message_bytes = (uint32_t)settings_large_bytes(&s);
-    if (client_change_log(im->k.client, partition_log(p).text, &record, 0, &log, NULL, &im->k.err))
-        return im->k.err.status;
-    *p = (struct import_partition){p->topic, p->index, .low = p->low, .end = p->end,
-                                   .high = p->high};
+    if (client_change_log(im->cli.client, partition_log(p).text, &record, 0, &log, NULL, err))
+        return err->status;
+    *p = (struct import_partition){p->topic,
+                                   p->index,
+                                   .low = p->low,
+                                   .end = p->end,
+                                   .high = p->high,
+                                   .leader = p->leader,
+                                   .leader_epoch = p->leader_epoch};
     take_log(p, &log);
     return REPLOG_OK;
 }
 
-static replog_status set_bounds(struct import *im, struct import_partition *p) {
+static replog_status set_bounds(struct import *im, struct import_partition *p, replog_error *err) {
     replog_log_info log = {.id = p->receipt.log_id};
     const uint64_t topic[TOPIC_SETTINGS] = {
         [TOPIC_LAST_PARTITION] = p->index ? (uint64_t)p->index : p->topic->n_partitions - 1,
         [TOPIC_START_OFFSET] = min_u64(p->low, p->next)};
     memcpy(log.name, partition_log(p).text, sizeof log.name);
-    return client_set_partition(im->k.client, &log, topic, (struct slice){0}, &im->k.err);
+    return client_set_partition(im->cli.client, &log, topic, (struct slice){0}, err);
 }
 
 /* Frees the space before the source's first offset. Hidden offsets from there on must stay, so the
  * truncation ends at a record. */
-static replog_status drop_head(struct import *im, struct import_partition *p) {
+static replog_status drop_head(struct import *im, struct import_partition *p, replog_error *err) {
     replog_client *log = NULL;
     replog_entry e;
     uint64_t offset = UINT64_MAX;
-    replog_status status = replog_client_log(im->k.client, partition_log(p).text, &log, &im->k.err);
+    replog_status status = replog_client_log(im->cli.client, partition_log(p).text, &log, err);
     for (uint64_t back = 1; !status && offset >= p->low && back <= p->low - p->start; back *= 2) {
         replog_reader *reader = NULL;
         status = replog_reader_open(
             log, &(replog_read_options){.has_from_offset = true, .from_offset = p->low - back},
-            &reader, &im->k.err);
-        if (!status) status = replog_reader_next(reader, 0, &e, &im->k.err);
+            &reader, err);
+        if (!status) status = replog_reader_next(reader, 0, &e, err);
         if (!status) (void)replog_reader_offset(reader, &offset);
         if (status == REPLOG_NOT_FOUND) status = REPLOG_OK;
         replog_reader_close(reader);
     }
     if (!status && offset < p->low)
-        status = replog_truncate(log, e.seq + e.ends_batch, 0, NULL, &im->k.err);
+        status = replog_truncate(log, e.seq + e.ends_batch, 0, NULL, err);
     replog_client_close(log);
     return status;
 }
 
-static replog_status align_partition(struct import *im, struct import_partition *p) {
-    if (!p->receipt.log_id) return create_log(im, p);
+static replog_status align_partition(struct import *im, struct import_partition *p,
+                                     replog_error *err) {
+    if (!p->receipt.log_id) return create_log(im, p, err);
     if (p->low < p->start || p->end < p->next) {
         import_stop(im, p,
                     "it has changed underneath: Kafka has the offsets %" PRIu64 " to %" PRIu64
@@ -304,48 +310,47 @@ static replog_status align_partition(struct import *im, struct import_partition 
                    "partition %d: Kafka has dropped the offsets %" PRIu64 " to %" PRIu64
                    " before they were copied, so the copy begins after them, too",
                    p->index, p->next, p->low - 1);
-        if (client_delete_log(im->k.client, partition_log(p).text, p->receipt.log_id, false, 0,
-                              &im->k.err))
-            return im->k.err.status;
-        return create_log(im, p);
+        if (client_delete_log(im->cli.client, partition_log(p).text, p->receipt.log_id, false, 0,
+                              err))
+            return err->status;
+        return create_log(im, p, err);
     } else if (p->low > p->start) {
         bool keeps = settings_record(&p->topic->settings).topic[TOPIC_POLICY] == TOPIC_COMPACTS;
-        if ((!keeps && drop_head(im, p)) || set_bounds(im, p)) return im->k.err.status;
+        if ((!keeps && drop_head(im, p, err)) || set_bounds(im, p, err)) return err->status;
         p->start = p->low;
     }
     return REPLOG_OK;
 }
 
 /* A log follows the saved id of its mark. So a mark without logs is free, whoever has made it. */
-replog_status target_align(struct import *im) {
+replog_status target_align(struct import *im, replog_error *err) {
     bool has_new = false;
     EACH_TOPIC (im, t) {
         if (t->stage != STAGE_NEW) continue;
-        if (import_check_signal(im) ||
-            lookup_set_mark(im->k.client, t->name, &t->mark_id, &im->k.err))
-            return im->k.err.status;
+        if (import_check_signal(err) || lookup_set_mark(im->cli.client, t->name, &t->mark_id, err))
+            return err->status;
         t->stage = STAGE_BEGUN;
         has_new = true;
     }
-    if (has_new && target_save(im)) return im->k.err.status;
+    if (has_new && target_save(im, err)) return err->status;
     EACH_PARTITION (im, p) {
         if (!partition_is_open(p)) continue;
         /* Partition 0 has the number of partitions, which may have risen in Kafka. */
         const struct listed_log *first = p->receipt.log_id ? NULL : find_log(im, p->topic->name, 0);
         bool grows = first && first->topic[TOPIC_LAST_PARTITION] + 1 == (uint64_t)p->index;
-        if (import_check_signal(im) || (grows && set_bounds(im, p->topic->partitions)) ||
-            align_partition(im, p))
-            return im->k.err.status;
+        if (import_check_signal(err) || (grows && set_bounds(im, p->topic->partitions, err)) ||
+            align_partition(im, p, err))
+            return err->status;
     }
     return REPLOG_OK;
 }
 
-replog_status target_release(struct import *im) {
-    if (save(im, true)) return im->k.err.status;
+replog_status target_release(struct import *im, replog_error *err) {
+    if (save(im, true, err)) return err->status;
     EACH_TOPIC (im, t)
         if (t->stage == STAGE_BEGUN &&
-            client_delete_log(im->k.client, lookup_log(t->name, TOPICS_COPY_MARK).text, t->mark_id,
-                              false, 0, &im->k.err))
-            return im->k.err.status;
+            client_delete_log(im->cli.client, lookup_log(t->name, TOPICS_COPY_MARK).text,
+                              t->mark_id, false, 0, err))
+            return err->status;
     return REPLOG_OK;
 }

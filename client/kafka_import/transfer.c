@@ -38,27 +38,27 @@ static bool takes_kept(const struct import_partition *p) {
 /* ---- Appends */
 
 /* An append that the target may refuse travels alone, since later ones would take its offsets. */
-static replog_status send_batch(struct transfer *x, bool is_first_of_kind) {
+static replog_status send_batch(struct transfer *x, bool is_first_of_kind, replog_error *err) {
     struct import *im = x->im;
     replog_client *log;
     if (!replog_batch_count(x->batch)) return REPLOG_OK;
     bool is_alone =
         is_first_of_kind || !x->has_sent || replog_batch_bytes(x->batch) > REPLOG_MAX_VALUE_BYTES;
-    if (replog_client_log(im->k.client, partition_log(x->partition).text, &log, &im->k.err))
-        return im->k.err.status;
+    if (replog_client_log(im->cli.client, partition_log(x->partition).text, &log, err))
+        return err->status;
     window_send(&im->window, log, x->batch, (replog_append_options){0});
     replog_client_close(log);
     x->has_sent = x->partition->has_appends = true;
-    return target_await(im, is_alone ? 0 : REPLOG_MAX_INFLIGHT - 1);
+    return target_await(im, is_alone ? 0 : REPLOG_MAX_INFLIGHT - 1, err);
 }
 
-static replog_status hide(struct transfer *x, uint64_t upto) {
+static replog_status hide(struct transfer *x, uint64_t upto, replog_error *err) {
     struct import_partition *p = x->partition;
-    replog_status status = p->next < upto ? send_batch(x, false) : REPLOG_OK;
+    replog_status status = p->next < upto ? send_batch(x, false, err) : REPLOG_OK;
     while (!status && p->next < upto) {
         uint64_t n = min_u64(upto - p->next, WINDOW_GAP_RECORDS);
-        status = client_batch_hide(x->batch, n, &x->im->k.err);
-        if (!status) status = send_batch(x, !x->has_hidden);
+        status = client_batch_hide(x->batch, n, err);
+        if (!status) status = send_batch(x, !x->has_hidden, err);
         x->has_hidden = true;
         p->next += n;
     }
@@ -67,7 +67,7 @@ static replog_status hide(struct transfer *x, uint64_t upto) {
 
 /* ---- Kept records */
 
-static replog_status send_page(struct transfer *x) {
+static replog_status send_page(struct transfer *x, replog_error *err) {
     struct import *im = x->im;
     const struct log_name name = partition_log(x->partition);
     const struct log_record record = {.change = LOG_IMPORT,
@@ -75,11 +75,11 @@ static replog_status send_page(struct transfer *x) {
                                       .from_offset = x->page_offset,
                                       .mark.records = x->partition->next,
                                       .kept = {x->page.data, x->page.size_bytes}};
-    if (x->page.failed) return error_no_memory(&im->k.err, "kept records");
+    if (x->page.failed) return error_no_memory(err, "kept records");
     if (record.from_offset == record.mark.records) return REPLOG_OK;
-    replog_status status = client_import_kept(im->k.client, name.text, &record, &im->k.err);
+    replog_status status = client_import_kept(im->cli.client, name.text, &record, err);
     if (!status && ++x->n_pages % PACE_PAGES == 0)
-        status = client_find_log(im->k.client, name.text, 0, &(struct listed_log){0}, &im->k.err);
+        status = client_find_log(im->cli.client, name.text, 0, &(struct listed_log){0}, err);
     x->page_offset = x->partition->next;
     buffer_clear(&x->page);
     return status;
@@ -112,31 +112,31 @@ static bool is_old(const struct transfer *x, const struct import_record *r) {
 
 /* ---- A round */
 
-static replog_status flush(struct transfer *x) {
+static replog_status flush(struct transfer *x, replog_error *err) {
     if (!x->partition) return REPLOG_OK;
-    return takes_kept(x->partition) && !replog_batch_count(x->batch) ? send_page(x)
-                                                                     : send_batch(x, false);
+    return takes_kept(x->partition) && !replog_batch_count(x->batch) ? send_page(x, err)
+                                                                     : send_batch(x, false, err);
 }
 
-static replog_status turn_to(struct transfer *x, struct import_partition *p) {
-    replog_status status = x->partition == p ? REPLOG_OK : flush(x);
+static replog_status turn_to(struct transfer *x, struct import_partition *p, replog_error *err) {
+    replog_status status = x->partition == p ? REPLOG_OK : flush(x, err);
     if (x->partition != p) x->page_offset = p->next;
     x->partition = p;
     return status;
 }
 
 /* Ends the kept records of the partition at that offset, unless they have ended. */
-static replog_status end_kept(struct transfer *x, uint64_t offset) {
+static replog_status end_kept(struct transfer *x, uint64_t offset, replog_error *err) {
     if (!takes_kept(x->partition)) return REPLOG_OK;
     x->partition->next = offset;
-    replog_status status = send_page(x);
+    replog_status status = send_page(x, err);
     x->partition->has_appends = true;
     return status;
 }
 
 /* Kafka may have values above its present limit, or compressed ones. */
-static replog_status permit_value(struct import *im, struct import_partition *p,
-                                  size_t size_bytes) {
+static replog_status permit_value(struct import *im, struct import_partition *p, size_t size_bytes,
+                                  replog_error *err) {
     uint8_t list[GIVEN_MAX_BYTES];
     replog_log_info log = {.id = p->receipt.log_id};
     if (size_bytes <= max_u64(p->max_value_bytes, REPLOG_MAX_VALUE_BYTES) ||
@@ -144,29 +144,28 @@ static replog_status permit_value(struct import *im, struct import_partition *p,
         return REPLOG_OK;
     memcpy(log.name, partition_log(p).text, sizeof log.name);
     p->max_value_bytes = (uint32_t)max_u64(size_bytes, LARGE_ABOVE_BYTES + 1);
-    return client_set_partition(im->k.client, &log, (const uint64_t[TOPIC_SETTINGS]){0},
-                                large_change(p->max_value_bytes, list), &im->k.err);
+    return client_set_partition(im->cli.client, &log, (const uint64_t[TOPIC_SETTINGS]){0},
+                                large_change(p->max_value_bytes, list), err);
 }
 
 static replog_status take_record(void *user, struct import_partition *p,
-                                 const struct import_record *r) {
+                                 const struct import_record *r, replog_error *err) {
     struct transfer *x = user;
     struct import *im = x->im;
     size_t size_bytes = r->key.size_bytes + r->value.size_bytes + replog_extras_bytes(r->extras);
     replog_error why;
-    if (turn_to(x, p) || permit_value(im, p, r->value.size_bytes)) return im->k.err.status;
+    if (turn_to(x, p, err) || permit_value(im, p, r->value.size_bytes, err)) return err->status;
     bool is_kept = takes_kept(p) && is_old(x, r);
     bool is_full = is_kept ? x->page.size_bytes + size_bytes > PAGE_BYTES
                            : replog_batch_bytes(x->batch) + size_bytes > BATCH_BYTES;
-    if ((!is_kept && (end_kept(x, r->offset) || hide(x, r->offset))) || (is_full && flush(x)))
-        return im->k.err.status;
+    if ((!is_kept && (end_kept(x, r->offset, err) || hide(x, r->offset, err))) ||
+        (is_full && flush(x, err)))
+        return err->status;
     if (is_kept ? keep(x, r, &why)
                 : client_batch_add(x->batch, r->op, r->key, r->value, r->extras, &why)) {
-        if (why.status != REPLOG_INVALID_ARGUMENT) return error_copy(&im->k.err, &why);
+        if (why.status != REPLOG_INVALID_ARGUMENT) return error_copy(err, &why);
         import_stop(im, p,
-                    "replog cannot take the record at offset %" PRIu64
-                    ": %s. Delete the records up to "
-                    "there in Kafka, or leave the topic out with --topics",
+                    "replog cannot take the record at offset %" PRIu64 ": %s. " SOURCE_LEAVE_OUT,
                     r->offset, why.text);
         return REPLOG_OK;
     }
@@ -193,9 +192,9 @@ static void note_time(const struct import *im, struct import_partition *p) {
 }
 
 /* The last offset of a gap is always appended, or Kafka's consumers could not reach the end. */
-replog_status transfer_round(struct import *im) {
+replog_status transfer_round(struct import *im, replog_error *err) {
     struct transfer x = {im, .batch = replog_batch_new()};
-    if (!x.batch) return error_no_memory(&im->k.err, "a batch");
+    if (!x.batch) return error_no_memory(err, "a batch");
     replog_batch_take_large(x.batch);
     EACH_PARTITION (im, p) {
         p->from = p->next;
@@ -203,15 +202,17 @@ replog_status transfer_round(struct import *im) {
         if (p->next == p->start) p->receipt.reached_ms = im->surveyed_ms;
     }
     replog_status status = source_read(
-        im, (struct source_reading){im->partitions, im->n_partitions, take_record, &x, ROUND_MS});
+        im, (struct source_reading){im->partitions, im->n_partitions, take_record, &x, ROUND_MS},
+        err);
     EACH_PARTITION (im, p) {
         if (status || !partition_is_open(p)) continue;
-        if (p->from > p->next && (turn_to(&x, p) || end_kept(&x, p->from - 1) || hide(&x, p->from)))
-            status = im->k.err.status;
+        if (p->from > p->next &&
+            (turn_to(&x, p, err) || end_kept(&x, p->from - 1, err) || hide(&x, p->from, err)))
+            status = err->status;
         note_time(im, p);
     }
-    if (!status) status = flush(&x);
-    if (!status) status = target_await(im, 0);
+    if (!status) status = flush(&x, err);
+    if (!status) status = target_await(im, 0, err);
     replog_batch_free(x.batch);
     buffer_free(&x.page);
     return status;

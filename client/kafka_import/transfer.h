@@ -5,8 +5,8 @@
 #include "client/kafka_import/import.h"
 
 /* Raises `next` of the open partitions towards their `end`, for some seconds. All of that is
- * committed when it returns OK. Otherwise it fails with im->k.err, and the partitions must be
- * inspected again. */
-replog_status transfer_round(struct import *im);
+ * committed when it returns OK. Otherwise the partitions must be inspected again. `err` must not
+ * be NULL. */
+replog_status transfer_round(struct import *im, replog_error *err);
 
 #endif

@@ -8,6 +8,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/parsers/number.h"
 
 /* Takes the bytes before the next separator, or else all. After all, *rest is null. */
 static struct slice take(struct slice *rest, uint8_t separator) {
@@ -146,4 +147,79 @@ replog_status scram_finish(struct scram *s, struct slice message, struct buffer 
 
 void scram_free(struct scram *s) {
     buffer_free(&s->text);
+}
+
+/* ---- The client of SCRAM */
+
+#define CLIENT_HEADER "n,,"
+enum { MOST_CLIENT_ITERATIONS = 16 * CREDENTIAL_MOST_ITERATIONS }; /* bounds the work */
+
+void scram_ask(const char *user, bool is_token, struct buffer *first) {
+    buffer_printf(first, CLIENT_HEADER "n=");
+    for (; *user; user++)
+        buffer_printf(first, *user == ',' || *user == '=' ? "=%02X" : "%c", *user);
+    buffer_printf(first, ",r=%016" PRIx64 "%016" PRIx64 "%s", random_u64(), random_u64(),
+                  is_token ? ",tokenauth=true" : "");
+}
+
+static bool parse_challenge(struct slice bare, struct slice rest, struct slice *nonce,
+                            struct credential *c) {
+    uint8_t salt[CREDENTIAL_MAX_SALT_BYTES];
+    char digits[8] = "";
+    const char *end;
+    uint64_t iterations;
+    (void)take(&bare, ',');
+    const struct slice own = take_value(&bare, 'r');
+    *nonce = take_value(&rest, 'r');
+    const struct slice text = take_value(&rest, 's'), count = take_value(&rest, 'i');
+    if (nonce->size_bytes <= own.size_bytes ||
+        slice_compare((struct slice){nonce->data, own.size_bytes}, own) != 0 ||
+        text.size_bytes < 4 || text.size_bytes > sizeof salt / 3 * 4 ||
+        count.size_bytes >= sizeof digits)
+        return false;
+    if (count.data) memcpy(digits, count.data, count.size_bytes);
+    if (!number_parse(digits, &iterations, &end) || *end ||
+        iterations < CREDENTIAL_LEAST_ITERATIONS || iterations > MOST_CLIENT_ITERATIONS)
+        return false;
+    int n = EVP_DecodeBlock(salt, text.data, (int)text.size_bytes);
+    for (size_t i = 1; i <= 2; i++) n -= text.data[text.size_bytes - i] == '=';
+    if (n < 1) return false;
+    memcpy(c->salt, salt, c->salt_bytes = (size_t)n);
+    c->iterations = (uint32_t)iterations;
+    return true;
+}
+
+replog_status scram_prove(enum mechanism mechanism, const char *password, struct slice first,
+                          struct slice challenge, struct buffer *last, struct buffer *answer,
+                          replog_error *err) {
+    const struct slice bare = {first.data + strlen(CLIENT_HEADER),
+                               first.size_bytes - strlen(CLIENT_HEADER)};
+    uint8_t salted[CREDENTIAL_HASH_BYTES], proof[sizeof salted], hashes[2][sizeof salted];
+    size_t n = mechanism_hash_bytes(mechanism);
+    struct credential c = {.mechanism = mechanism};
+    struct buffer text = {0};
+    struct slice nonce;
+    if (!parse_challenge(bare, challenge, &nonce, &c))
+        return malformed(err, "it needs the nonce, a salt and 4096 to 262144 iterations");
+    buffer_printf(last, "c=biws,r="); /* the header in base64 */
+    buffer_append(last, nonce.data, nonce.size_bytes);
+    const struct slice parts[] = {bare, challenge, {last->data, last->size_bytes}};
+    for (size_t i = 0; i < 3; i++) {
+        if (i) buffer_u8(&text, ',');
+        buffer_append(&text, parts[i].data, parts[i].size_bytes);
+    }
+    const struct slice all = {text.data, text.size_bytes};
+    bool is_made = !text.failed && credential_salt(&c, slice_of_text(password), salted) &&
+                   credential_derive(&c, salted) &&
+                   mechanism_hmac(mechanism, salted, slice_of_text("Client Key"), proof) &&
+                   mechanism_hmac(mechanism, c.stored_key, all, hashes[0]) &&
+                   mechanism_hmac(mechanism, c.server_key, all, hashes[1]);
+    buffer_free(&text);
+    if (!is_made) return error_no_memory(err, "a login");
+    for (size_t i = 0; i < n; i++) proof[i] ^= hashes[0][i];
+    buffer_printf(last, ",p=");
+    put_base64(last, proof, n);
+    buffer_printf(answer, "v=");
+    put_base64(answer, hashes[1], n);
+    return last->failed || answer->failed ? error_no_memory(err, "a login") : REPLOG_OK;
 }

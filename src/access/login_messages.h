@@ -1,5 +1,6 @@
-/* login_messages.h: the server's side of SASL PLAIN (RFC 4616) and SCRAM (RFC 5802), without
- * channel binding. Errors never quote a message, which may have a password. Not thread-safe. */
+/* login_messages.h: the server's side of SASL PLAIN (RFC 4616), and both sides of SCRAM (RFC 5802)
+ * without channel binding. Errors never quote a message, which may have a password. Not
+ * thread-safe. */
 #ifndef ACCESS_LOGIN_MESSAGES_H
 #define ACCESS_LOGIN_MESSAGES_H
 
@@ -26,6 +27,14 @@ void scram_challenge(struct scram *s, struct buffer *out);
 replog_status scram_finish(struct scram *s, struct slice message, struct buffer *out,
                            replog_error *err);
 void scram_free(struct scram *s);
+
+/* Appends the first message of a client. With is_token, the user is a delegation token of Kafka. */
+void scram_ask(const char *user, bool is_token, struct buffer *first);
+/* Appends the client's last message, and the only valid answer to it. UNAUTHENTICATED: the server's
+ * challenge is malformed, or does not continue `first`. */
+replog_status scram_prove(enum mechanism mechanism, const char *password, struct slice first,
+                          struct slice challenge, struct buffer *last, struct buffer *answer,
+                          replog_error *err);
 
 #define LOGIN_REFUSAL "the user name or the password is wrong"
 

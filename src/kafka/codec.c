@@ -129,9 +129,8 @@ static bool decode_field(const struct decoder *d, const struct kafka_field *f, s
         return take_number(in, 8, &uuid->high) && take_number(in, 8, &uuid->low);
     if (!take_count(d, f, in, &count)) return false;
     /* Kafka itself takes a null array for an empty one in some places, and clients rely on it. */
-    if (count < 0)
-        return count == -1 &&
-               ((f->may_be_null && d->version >= f->first_null_version) || f->kind == KAFKA_ARRAY);
+    bool takes_null = d->version >= f->first_null_version || f->first_null_version == INT8_MAX;
+    if (count < 0) return count == -1 && ((f->may_be_null && takes_null) || f->kind == KAFKA_ARRAY);
     size_t n = (size_t)count;
     if (n > in->size_bytes - in->offset) return false; /* every item has at least one byte */
     if (f->kind == KAFKA_SLICE) {

@@ -40,7 +40,7 @@ struct kafka_field {
     uint8_t width; /* of the integer, or of the length or count before the flexible versions */
     int8_t first_version, last_version;
     bool may_be_null;
-    int8_t first_null_version; /* before it, null is sent as empty */
+    int8_t first_null_version; /* before it, null is sent as empty. INT8_MAX: it is only read */
     bool is_tagged;            /* it is only sent if it differs from its default, or has items */
     uint8_t tag;
     int32_t default_value; /* of an integer that a message lacks */

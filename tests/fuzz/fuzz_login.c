@@ -38,6 +38,19 @@ static bool try_scram(struct slice first, struct slice last) {
     return is_accepted;
 }
 
+/* The message is a challenge, in which "$" stands for the client's nonce. */
+static bool try_client(struct slice message) {
+    static const char first[] = "n,,n=user,r=$";
+    struct buffer last = {0}, answer = {0};
+    replog_status status = scram_prove(MECHANISM_SHA_256, "secret", slice_of_text(first), message,
+                                       &last, &answer, NULL);
+    CHECK(status ? status == REPLOG_UNAUTHENTICATED && !last.size_bytes
+                 : memcmp(message.data, "r=$", 3) == 0 && answer.size_bytes == 46);
+    buffer_free(&last);
+    buffer_free(&answer);
+    return !status;
+}
+
 static bool try_stored(struct slice key, struct slice value) {
     struct acl acl;
     struct credential c;
@@ -61,6 +74,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes) {
     const struct slice rest = {end + 1, size_bytes - first.size_bytes - 1};
     int n = try_plain(first);
     n += try_scram(first, rest);
+    n += try_client(first);
     n += try_stored(first, rest);
     fuzz_accepted(n > 0);
     return 0;

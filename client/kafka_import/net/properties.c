@@ -1,6 +1,8 @@
 #include "client/kafka_import/net/properties.h"
 
 #include <ctype.h>
+#include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/array.h"
@@ -8,7 +10,7 @@
 #include "base/json.h"
 #include "base/parsers/text_file.h"
 
-enum { PEM_LINE_BYTES = 64 };
+enum { PEM_LINE_BYTES = 64, FILE_BYTES = 4 << 20 };
 
 void properties_free(struct properties *all) {
     for (size_t i = 0; i < all->n; i++) {
@@ -16,6 +18,18 @@ void properties_free(struct properties *all) {
         free(all->items[i].value);
     }
     free(all->items);
+}
+
+replog_status properties_read_file(const char *path, struct buffer *content, replog_error *err) {
+    FILE *file = fopen(path, "rbe");
+    if (!file)
+        return error_set(err, REPLOG_INVALID_ARGUMENT, "cannot open %s: %s", path, strerror(errno));
+    uint8_t *room = buffer_extend(content, FILE_BYTES);
+    if (room) content->size_bytes = fread(room, 1, FILE_BYTES, file);
+    bool is_whole = room && feof(file);
+    (void)fclose(file);
+    if (is_whole) return REPLOG_OK;
+    return error_set(err, REPLOG_INVALID_ARGUMENT, "%s is no readable file of up to 4 MiB", path);
 }
 
 /* ---- Entries. The parser's text ends with a NUL. */
@@ -131,6 +145,11 @@ const char *properties_take(struct properties *all, const char *name) {
         value = p->value;
     }
     return value;
+}
+
+const char *properties_take_value(struct properties *all, const char *name) {
+    const char *value = properties_take(all, name);
+    return value && *value ? value : NULL;
 }
 
 bool properties_may_show_name(const struct property *p) {

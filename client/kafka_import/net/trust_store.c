@@ -6,7 +6,8 @@
 enum { JKS_KEY = 1, JKS_CERTIFICATE = 2, JKS_VERSION = 2, JKS_TIME_BYTES = 8 };
 
 bool trust_store_is_jks(struct slice file) {
-    return file.size_bytes > 4 && memcmp(file.data, "\xfe\xed\xfe\xed", 4) == 0;
+    return file.size_bytes > 4 && (memcmp(file.data, "\xfe\xed\xfe\xed", 4) == 0 ||
+                                   memcmp(file.data, "\xce\xce\xce\xce", 4) == 0);
 }
 
 /* Takes a big-endian number. */
@@ -21,7 +22,8 @@ static struct slice take_sized(struct cursor *c, int size_bytes) {
     return (struct slice){cursor_bytes(c, n), n};
 }
 
-/* An entry has its kind, alias and time. A key follows with its chain, or one certificate. */
+/* An entry has its kind, alias and time. A key follows with its chain, or one certificate. Java
+ * trusts the first certificate of a chain, too. */
 static bool convert_jks(struct slice file, BIO *out) {
     struct cursor c = {.data = file.data, .size_bytes = file.size_bytes, .offset = 4};
     if (take_number(&c, 4) != JKS_VERSION) return false;
@@ -30,10 +32,12 @@ static bool convert_jks(struct slice file, BIO *out) {
         (void)take_sized(&c, 2);
         (void)cursor_bytes(&c, JKS_TIME_BYTES);
         if (kind == JKS_KEY) (void)take_sized(&c, 4);
-        for (size_t k = kind == JKS_KEY ? take_number(&c, 4) : 1; k > 0 && !c.failed; k--) {
+        size_t n_certificates = kind == JKS_KEY ? take_number(&c, 4) : 1;
+        c.failed |= kind != JKS_KEY && kind != JKS_CERTIFICATE;
+        for (size_t k = 0; k < n_certificates && !c.failed; k++) {
             (void)take_sized(&c, 2); /* "X.509" */
             const struct slice der = take_sized(&c, 4);
-            if (kind == JKS_CERTIFICATE && !c.failed)
+            if (k == 0 && !c.failed)
                 c.failed =
                     PEM_write_bio(out, PEM_STRING_X509, "", der.data, (long)der.size_bytes) <= 0;
         }

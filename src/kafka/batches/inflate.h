@@ -7,6 +7,7 @@
 
 enum kafka_codec { KAFKA_PLAIN, KAFKA_GZIP, KAFKA_SNAPPY, KAFKA_LZ4, KAFKA_ZSTD };
 enum { KAFKA_MAX_INFLATED_BYTES = 4 << 20, KAFKA_MAX_LARGE_BYTES = 16 << 20 };
+enum { KAFKA_MAX_HUGE_BYTES = 1 << 30 }; /* for the batches of Kafka's own brokers */
 
 /* The faults of bytes that can be decoded nevertheless, from the least to the worst. */
 enum kafka_flaw {
@@ -22,14 +23,15 @@ static inline void kafka_note_flaw(enum kafka_flaw *worst, enum kafka_flaw flaw,
 struct kafka_inflated {
     uint8_t *data;   /* has room for kafka_inflated_limit */
     bool is_checked; /* the input is known to be sound, which permits a faster decoder */
-    bool is_large;
+    bool is_large, is_huge;
     size_t size_bytes;
     enum kafka_flaw flaw;
 };
 static inline unsigned kafka_inflated_limit(const struct kafka_inflated *out) {
+    if (out->is_huge) return KAFKA_MAX_HUGE_BYTES;
     return out->is_large ? KAFKA_MAX_LARGE_BYTES : KAFKA_MAX_INFLATED_BYTES;
 }
-/* Fills *out, in which the caller sets only the first three fields. Trusts no size in the input.
+/* Fills *out, in which the caller sets only the first four fields. Trusts no size in the input.
  * Returns CORRUPT_MESSAGE, MESSAGE_TOO_LARGE, UNSUPPORTED_COMPRESSION_TYPE, or STORAGE_ERROR if out
  * of memory. */
 enum kafka_error kafka_inflate(enum kafka_codec codec, struct slice in, struct kafka_inflated *out);

@@ -30,9 +30,11 @@ static enum kafka_error decompress(struct kafka_records *r, enum kafka_codec cod
                                  .is_large = r->may_be_large &&
                                              packed.size_bytes > KAFKA_MAX_INFLATED_BYTES};
     enum kafka_error error = inflate_into(codec, packed, &out);
-    if (error == KAFKA_MESSAGE_TOO_LARGE && r->may_be_large && !out.is_large) {
+    while (error == KAFKA_MESSAGE_TOO_LARGE && !out.is_huge &&
+           (out.is_large ? r->may_be_huge : r->may_be_large)) {
         free(out.data);
-        out = (struct kafka_inflated){.is_checked = r->is_checked, .is_large = true};
+        out = (struct kafka_inflated){
+            .is_checked = r->is_checked, .is_large = true, .is_huge = out.is_large};
         error = inflate_into(codec, packed, &out);
     }
     r->bytes.data = r->inflated = out.data;
@@ -115,16 +117,12 @@ enum kafka_error kafka_records_next(struct kafka_records *r, struct kafka_record
     uint8_t attributes = cursor_u8(&c);
     uint64_t time_ms = (uint64_t)r->first_ms + (uint64_t)take_varint(r, &c);
     record->delta = take_varint(r, &c);
-    const struct slice key = record->key = take_slice(r, &c);
-    const struct slice value = record->value = take_slice(r, &c);
-    record->op = key.size_bytes && !value.data ? REPLOG_OP_DELETE : REPLOG_OP_PUT;
+    const struct slice key = take_slice(r, &c), value = take_slice(r, &c);
     record->extras = (struct extras){0};
     kafka_note_flaw(&r->flaw, KAFKA_UNUSUAL, attributes);
     if (r->drops_times == (r->is_stored && attributes == KAFKA_OTHER_TIME))
         record->extras = (struct extras){.flags = EXTRA_TIME, .time_ms = (int64_t)time_ms};
-    if (key.size_bytes == 0)
-        record->extras.flags |=
-            (key.data ? EXTRA_EMPTY_KEY : 0u) | (value.data ? 0u : EXTRA_NULL_VALUE);
+    kafka_record_set_content(record, key, value);
     if (--r->n_left == 0 && r->bytes.offset != r->bytes.size_bytes) return malformed(r);
     return take_headers(r, &c, &record->extras);
 }

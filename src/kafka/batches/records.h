@@ -13,12 +13,23 @@ struct kafka_record {
     int64_t delta;        /* of its offset */
 };
 
-/* Set the first four fields as needed, and leave the rest zero. */
+/* Sets the key and the value, and the type and the flags that follow from them. */
+static inline void kafka_record_set_content(struct kafka_record *r, struct slice key,
+                                            struct slice value) {
+    r->key = key;
+    r->value = value;
+    r->op = key.size_bytes && !value.data ? REPLOG_OP_DELETE : REPLOG_OP_PUT;
+    if (key.size_bytes == 0)
+        r->extras.flags |= (key.data ? EXTRA_EMPTY_KEY : 0u) | (value.data ? 0u : EXTRA_NULL_VALUE);
+}
+
+/* Set the first five fields as needed, and leave the rest zero. */
 struct kafka_records {
     bool is_stored;   /* replog has written the attributes, which show the records without a time */
     bool drops_times; /* no record gets an event time */
     bool is_checked;  /* as in struct kafka_inflated */
     bool may_be_large;    /* likewise, but only a batch that needs it gets the larger buffer */
+    bool may_be_huge;     /* likewise, in addition to may_be_large */
     enum kafka_flaw flaw; /* of the bytes so far */
     uint32_t n_left;
     struct cursor bytes; /* without compression */
