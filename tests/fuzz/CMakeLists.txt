@@ -68,6 +68,7 @@ replog_fuzz(h2_server replog_server SOURCES server_stage.c ${CMAKE_SOURCE_DIR}/t
 replog_fuzz(service replog_server SOURCES server_stage.c ${CMAKE_SOURCE_DIR}/tests/sim/one_member.c ${one_thread})
 replog_fuzz(kafka_bytes replog_kafka replog_state)
 replog_fuzz(packed replog_kafka)
+replog_fuzz(committed replog_kafka)
 replog_fuzz(zstd replog_kafka)
 replog_fuzz(kafka_port replog_server SOURCES server_stage.c ${CMAKE_SOURCE_DIR}/tests/sim/one_member.c ${one_thread})
 replog_fuzz(h2_client replog_rpc SOURCES ${one_thread})

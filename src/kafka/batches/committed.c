@@ -131,14 +131,14 @@ static replog_status visit_message(struct walk *w, struct slice entry) {
         return malformed(w, "its message is malformed, or has a wrong CRC");
     enum kafka_codec codec = (enum kafka_codec)(m.attributes & 7);
     if (!codec) return pass_on(w, m.offset, &m.record, codec, NULL);
-    struct kafka_inflated out = {.is_huge = true};
+    struct kafka_inflated out = {0};
     struct buffer frame = {0};
     buffer_append(&frame, m.record.value.data, m.record.value.size_bytes);
     if (codec == KAFKA_LZ4 && m.magic == 0) mend_lz4(&frame);
-    out.data = frame.failed ? NULL : malloc(kafka_inflated_limit(&out));
     enum kafka_error error =
-        out.data ? kafka_inflate(codec, (struct slice){frame.data, frame.size_bytes}, &out)
-                 : KAFKA_STORAGE_ERROR;
+        frame.failed ? KAFKA_STORAGE_ERROR
+                     : kafka_inflate_growing(codec, (struct slice){frame.data, frame.size_bytes},
+                                             true, true, &out);
     replog_status status = check_inflation(w, error, out.flaw);
     if (!status) status = visit_wrapped(w, &m, (struct slice){out.data, out.size_bytes});
     free(out.data);

@@ -2,6 +2,7 @@
 
 #include <lz4frame.h>
 #include <snappy-c.h>
+#include <stdlib.h>
 #define ZLIB_CONST
 #include <zlib.h>
 #include <zstd.h>
@@ -178,6 +179,21 @@ enum kafka_error kafka_inflate(enum kafka_codec codec, struct slice in,
     if (codec == KAFKA_LZ4) return inflate_lz4(in, out);
     if (codec == KAFKA_ZSTD) return inflate_zstd(in, out);
     return KAFKA_UNSUPPORTED_COMPRESSION_TYPE;
+}
+
+enum kafka_error kafka_inflate_growing(enum kafka_codec codec, struct slice in, bool may_be_large,
+                                       bool may_be_huge, struct kafka_inflated *out) {
+    out->is_large = may_be_large && in.size_bytes > KAFKA_MAX_INFLATED_BYTES;
+    for (;;) {
+        out->data = malloc(kafka_inflated_limit(out));
+        enum kafka_error error = out->data ? kafka_inflate(codec, in, out) : KAFKA_STORAGE_ERROR;
+        if (error != KAFKA_MESSAGE_TOO_LARGE || out->is_huge ||
+            !(out->is_large ? may_be_huge : may_be_large))
+            return error;
+        free(out->data);
+        *out = (struct kafka_inflated){
+            .is_checked = out->is_checked, .is_large = true, .is_huge = out->is_large};
+    }
 }
 
 /* ---- Compression. Each function returns the size of its result, or 0 if out of memory. */

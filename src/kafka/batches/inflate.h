@@ -35,6 +35,10 @@ static inline unsigned kafka_inflated_limit(const struct kafka_inflated *out) {
  * Returns CORRUPT_MESSAGE, MESSAGE_TOO_LARGE, UNSUPPORTED_COMPRESSION_TYPE, or STORAGE_ERROR if out
  * of memory. */
 enum kafka_error kafka_inflate(enum kafka_codec codec, struct slice in, struct kafka_inflated *out);
+/* Does the same with the smallest of the permitted limits that suffices. The caller sets only
+ * is_checked, and frees out->data after any result. */
+enum kafka_error kafka_inflate_growing(enum kafka_codec codec, struct slice in, bool may_be_large,
+                                       bool may_be_huge, struct kafka_inflated *out);
 /* Appends a frame of any codec but KAFKA_PLAIN. Sets out->failed if out of memory. */
 void kafka_deflate(enum kafka_codec codec, struct slice in, struct buffer *out);
 

@@ -18,25 +18,11 @@ enum kafka_error kafka_records_error(const struct kafka_records *r) {
     return r->why.status == REPLOG_INVALID_ARGUMENT ? KAFKA_MESSAGE_TOO_LARGE : KAFKA_STORAGE_ERROR;
 }
 
-static enum kafka_error inflate_into(enum kafka_codec codec, struct slice packed,
-                                     struct kafka_inflated *out) {
-    out->data = malloc(kafka_inflated_limit(out));
-    return out->data ? kafka_inflate(codec, packed, out) : KAFKA_STORAGE_ERROR;
-}
-
 static enum kafka_error decompress(struct kafka_records *r, enum kafka_codec codec) {
     const struct slice packed = {r->bytes.data, r->bytes.size_bytes};
-    struct kafka_inflated out = {.is_checked = r->is_checked,
-                                 .is_large = r->may_be_large &&
-                                             packed.size_bytes > KAFKA_MAX_INFLATED_BYTES};
-    enum kafka_error error = inflate_into(codec, packed, &out);
-    while (error == KAFKA_MESSAGE_TOO_LARGE && !out.is_huge &&
-           (out.is_large ? r->may_be_huge : r->may_be_large)) {
-        free(out.data);
-        out = (struct kafka_inflated){
-            .is_checked = r->is_checked, .is_large = true, .is_huge = out.is_large};
-        error = inflate_into(codec, packed, &out);
-    }
+    struct kafka_inflated out = {.is_checked = r->is_checked};
+    enum kafka_error error =
+        kafka_inflate_growing(codec, packed, r->may_be_large, r->may_be_huge, &out);
     r->bytes.data = r->inflated = out.data;
     r->bytes.size_bytes = error ? kafka_inflated_limit(&out) : out.size_bytes;
     r->flaw = out.flaw;
