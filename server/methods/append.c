@@ -331,10 +331,12 @@ static replog_status park(struct append *a, const struct core_event *ev, struct 
     return REPLOG_RESOURCE_EXHAUSTED;
 }
 
-/* Adds the packed block for a compressed log, and changes *block to describe it. */
-static void compress(struct append *a, struct slice name, struct append_block *block) {
-    const struct compressed_log log =
-        compressed_logs_find(replica_compressed_logs(a->s->replica), name);
+/* Adds the packed block for a compressed log or a producer's codec, and changes *block to describe
+ * it. */
+static void compress(struct append *a, struct slice name, uint64_t producer_codec,
+                     struct append_block *block) {
+    struct compressed_log log = compressed_logs_find(replica_compressed_logs(a->s->replica), name);
+    if (!log.codec && producer_codec <= KAFKA_ZSTD) log.codec = (enum kafka_codec)producer_codec;
     if (!log.codec) return;
     const struct block_builder plain = {
         .blob = block->blob, .n_records = block->n_records, .flags = block->flags};
@@ -401,8 +403,9 @@ static replog_status ask(struct append *a, const uint8_t *bytes, size_t size_byt
         ev.owner = scope_owner(call);
         ev.append.naming = a->naming;
     }
-    if (block.flags & BLOCK_LOG) compress(a, core_append_log(&ev.append), &block);
+    if (block.flags & BLOCK_LOG) compress(a, core_append_log(&ev.append), q.producer_codec, &block);
     ev.append.packed = a->packed;
+    ev.append.has_producer_codec = q.producer_codec;
     uint64_t cost =
         apply_cost_of(block.blob->data, block.flags, block.n_records, block.blob->size_bytes);
     if (cost && !pace_admit(a->s->appends->pace, a->stream ? &a->stream->flow : NULL, cost))

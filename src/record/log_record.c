@@ -52,11 +52,12 @@ bool access_change_next(struct slice *changes, struct slice *key, struct slice *
 
 void kept_record_encode(const struct kept_record *r, struct buffer *out) {
     buffer_u64(out, r->offset);
-    buffer_u32(out, r->bytes.size_bytes ? 16 + (uint32_t)r->bytes.size_bytes : 0);
+    buffer_u32(out, r->bytes.size_bytes ? 16 + (uint32_t)r->bytes.size_bytes + !!r->codec : 0);
     if (r->bytes.size_bytes == 0) return;
     buffer_u64(out, r->seq);
     buffer_u64(out, r->time_us);
     buffer_append(out, r->bytes.data, r->bytes.size_bytes);
+    if (r->codec) buffer_u8(out, r->codec);
 }
 
 void expired_key_encode(uint64_t offset, struct slice key, struct buffer *out) {
@@ -79,12 +80,22 @@ bool kept_record_decode(struct slice stored, struct kept_record *r) {
     r->seq = get_u64(stored.data);
     r->time_us = get_u64(stored.data + 8);
     r->bytes = (struct slice){stored.data + 16, stored.size_bytes - 16};
-    return r->seq != SLAB_MARK && block_is_user_record(r->bytes);
+    r->codec = 0;
+    if (r->seq == SLAB_MARK) return false;
+    if (block_is_user_record(r->bytes)) return true;
+    r->codec = r->bytes.data[--r->bytes.size_bytes];
+    return r->codec && r->codec <= KEPT_LAST_CODEC && block_is_user_record(r->bytes);
 }
 
 bool kept_record_take(struct slice *kept, struct kept_record *r) {
     struct slice stored;
     return kept_record_next(kept, &r->offset, &stored) && kept_record_decode(stored, r);
+}
+
+bool kept_has_codecs(struct slice kept) {
+    for (struct kept_record k; kept_record_take(&kept, &k);)
+        if (k.codec) return true;
+    return false;
 }
 
 size_t kept_largest_value(struct slice kept) {

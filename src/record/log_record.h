@@ -181,8 +181,11 @@ bool access_change_next(struct slice *changes, struct slice *key, struct slice *
 struct kept_record {
     uint64_t offset, seq, time_us; /* time_us: of its block */
     struct slice bytes;            /* as in its block; empty: it is no longer kept */
+    /* From LEVEL_KEPT_CODECS on, an IMPORT may have its producer's enum kafka_codec, for the slab
+     * that takes the record. It is a further byte after the record, unless it is 0. */
+    uint8_t codec;
 };
-enum { KEPT_HEAD_BYTES = 12 };
+enum { KEPT_HEAD_BYTES = 12, KEPT_LAST_CODEC = 4 };
 void kept_record_encode(const struct kept_record *record, struct buffer *out);
 /* Appends a key to the `kept` of an EXPIRE. */
 void expired_key_encode(uint64_t offset, struct slice key, struct buffer *out);
@@ -193,6 +196,8 @@ bool kept_record_next(struct slice *kept, uint64_t *offset, struct slice *stored
 bool kept_record_decode(struct slice stored, struct kept_record *record);
 /* Does both for a list without removals. Returns false at its end, or at a malformed record. */
 bool kept_record_take(struct slice *kept, struct kept_record *record);
+/* Returns true if a record in such a list has a codec. */
+bool kept_has_codecs(struct slice kept);
 /* Returns the size of the largest value in such a list. */
 size_t kept_largest_value(struct slice kept);
 /* Returns true if the records of an IMPORT are valid, and ascend within its offsets. */

@@ -40,6 +40,10 @@ void append_encode_hidden(struct buffer *out) {
     pb_put_varint(out, PB_APPEND_REQUEST_HIDDEN, true);
 }
 
+void append_encode_codec(struct buffer *out, unsigned codec) {
+    pb_put_varint(out, PB_APPEND_REQUEST_PRODUCER_CODEC, codec);
+}
+
 void append_encode_job(struct buffer *out, const struct block_job *job) {
     size_t content = pb_begin(out, PB_APPEND_REQUEST_JOB);
     pb_put_varint(out, PB_JOB_LEASE_SEQ, job->seq);
@@ -144,6 +148,9 @@ static bool take_field(const struct pb_field *f, struct append_request *request,
     case PB_APPEND_REQUEST_HIDDEN:
         request->has_later_field = true;
         return pb_get_bool(f, &request->is_hidden);
+    case PB_APPEND_REQUEST_PRODUCER_CODEC:
+        request->has_later_field = true;
+        return pb_get_u64(f, &request->producer_codec);
     case REQUEST_RESERVED_FIELD:
         return false;
     default:
@@ -176,7 +183,9 @@ static replog_status decode_fields(struct pb_reader *r, bool takes_log, struct r
             replog_status status = count_condition(f.bytes, sink, request, err);
             if (status != REPLOG_OK) return status;
         } else if (!take_field(&f, request, &ack)) {
-            if (f.number == PB_APPEND_REQUEST_HIDDEN && !takes_log) continue; /* see frozen_check */
+            bool is_later = f.number == PB_APPEND_REQUEST_HIDDEN ||
+                            f.number == PB_APPEND_REQUEST_PRODUCER_CODEC;
+            if (is_later && !takes_log) continue; /* see frozen_check */
             if (f.number == REQUEST_RESERVED_FIELD && takes_log) continue;
             if (f.number == REQUEST_RESERVED_FIELD)
                 return error_set(err, REPLOG_INVALID_ARGUMENT, REQUEST_RESERVED_TEXT);

@@ -19,6 +19,7 @@ struct append_request {
     bool batch;            /* add a COMMIT record even if there is a single record */
     uint32_t n_conditions; /* only set by the decoder, like the next ones */
     bool has_job, is_hidden;
+    uint64_t producer_codec;
     bool has_later_field; /* it has an unknown field, or one that the default log lacks */
 };
 
@@ -50,6 +51,8 @@ bool append_next_log(struct pb_reader *at, struct slice *log, bool *is_of_condit
 
 /* Makes the records of a request a PART_VOID. */
 void append_encode_hidden(struct buffer *out);
+/* Appends an enum kafka_codec, for the storage of the records. */
+void append_encode_codec(struct buffer *out, unsigned codec);
 /* Appends the job that the append finishes. */
 void append_encode_job(struct buffer *out, const struct block_job *job);
 /* Finds the job of any request, whose names point into it. NOT_FOUND: it has none, without an error

@@ -259,6 +259,12 @@ replog_status client_batch_hide(replog_batch *b, uint64_t n, replog_error *err) 
     return status;
 }
 
+void client_batch_set_codec(replog_batch *b, unsigned codec) {
+    size_t before = b->bytes.size_bytes;
+    append_encode_codec(&b->bytes, codec);
+    if (b->bytes.failed) (void)take_back(b, before, 0, NULL); /* the records stay plain */
+}
+
 /* ---- Conditions */
 
 static replog_status too_many_conditions(uint64_t n, replog_error *err) {

@@ -17,6 +17,8 @@ replog_status client_batch_add(replog_batch *b, replog_op op, struct slice key, 
                                const replog_extras *extras, replog_error *err);
 /* Fills an empty batch with n records that only take offsets. No other record may follow. */
 replog_status client_batch_hide(replog_batch *b, uint64_t n, replog_error *err);
+/* Asks the leader to store a batch with its producer's enum kafka_codec. Call it once. */
+void client_batch_set_codec(replog_batch *b, unsigned codec);
 /* Returns true if a record has extras, or a condition names its log. */
 bool client_batch_has_extras(const replog_batch *b);
 /* Checks an append of a batch through a handle with the name *log; "": the client itself. Sets *log

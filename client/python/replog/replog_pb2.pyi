@@ -117,7 +117,7 @@ class AppendReply(_message.Message):
     def __init__(self, first_seq: _Optional[int] = ..., last_seq: _Optional[int] = ..., term: _Optional[int] = ..., durable_on: _Optional[_Iterable[int]] = ..., sequence: _Optional[int] = ..., failed_condition: _Optional[int] = ..., actual_seq: _Optional[int] = ..., no_log: bool = ..., no_kv: bool = ..., no_lease: bool = ..., bundle_bytes: _Optional[int] = ..., further_seqs: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class AppendRequest(_message.Message):
-    __slots__ = ["ack", "acked_below", "batch", "bundle", "cluster_id", "conditions", "hidden", "job", "log", "records", "sequence", "session"]
+    __slots__ = ["ack", "acked_below", "batch", "bundle", "cluster_id", "conditions", "hidden", "job", "log", "producer_codec", "records", "sequence", "session"]
     ACKED_BELOW_FIELD_NUMBER: _ClassVar[int]
     ACK_FIELD_NUMBER: _ClassVar[int]
     BATCH_FIELD_NUMBER: _ClassVar[int]
@@ -127,6 +127,7 @@ class AppendRequest(_message.Message):
     HIDDEN_FIELD_NUMBER: _ClassVar[int]
     JOB_FIELD_NUMBER: _ClassVar[int]
     LOG_FIELD_NUMBER: _ClassVar[int]
+    PRODUCER_CODEC_FIELD_NUMBER: _ClassVar[int]
     RECORDS_FIELD_NUMBER: _ClassVar[int]
     SEQUENCE_FIELD_NUMBER: _ClassVar[int]
     SESSION_FIELD_NUMBER: _ClassVar[int]
@@ -139,10 +140,11 @@ class AppendRequest(_message.Message):
     hidden: bool
     job: JobLease
     log: str
+    producer_codec: int
     records: _containers.RepeatedCompositeFieldContainer[WriteRecord]
     sequence: int
     session: int
-    def __init__(self, session: _Optional[int] = ..., sequence: _Optional[int] = ..., acked_below: _Optional[int] = ..., ack: _Optional[_Union[Ack, str]] = ..., batch: bool = ..., records: _Optional[_Iterable[_Union[WriteRecord, _Mapping]]] = ..., conditions: _Optional[_Iterable[_Union[Condition, _Mapping]]] = ..., job: _Optional[_Union[JobLease, _Mapping]] = ..., hidden: bool = ..., bundle: _Optional[_Iterable[bytes]] = ..., cluster_id: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
+    def __init__(self, session: _Optional[int] = ..., sequence: _Optional[int] = ..., acked_below: _Optional[int] = ..., ack: _Optional[_Union[Ack, str]] = ..., batch: bool = ..., records: _Optional[_Iterable[_Union[WriteRecord, _Mapping]]] = ..., conditions: _Optional[_Iterable[_Union[Condition, _Mapping]]] = ..., job: _Optional[_Union[JobLease, _Mapping]] = ..., hidden: bool = ..., producer_codec: _Optional[int] = ..., bundle: _Optional[_Iterable[bytes]] = ..., cluster_id: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
 
 class ArchiveReply(_message.Message):
     __slots__ = ["archived_bytes", "base_bytes", "base_time_us", "check_id", "checked_bytes", "checked_objects", "checking", "condition", "faults", "findings", "first_seq", "first_time_us", "inherited_clusters", "keep_ms", "lag_ms", "last_seq", "local_bytes", "location", "logs", "marker", "problem", "warning"]

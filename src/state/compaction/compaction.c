@@ -494,13 +494,14 @@ static bool visit(struct step *s, struct compaction_pass *pass, size_t i) {
 struct read_entry {
     uint64_t first_offset, last_offset;
     size_t first, end;
+    bool needs_slab; /* it is a single record with a codec */
 };
 
 /* Decides about the records of an entry, and merges it with the entry before it if both fit. */
 static void visit_entry(struct step *s, struct compaction_pass *pass, const struct read_entry *e) {
     uint64_t size_bytes = kept_list_bytes(&s->staying) + s->removals.size_bytes;
     size_t end = e->first;
-    bool is_changed = false;
+    bool is_changed = e->needs_slab;
     for (size_t i = e->first; i < e->end; i++) {
         uint64_t seq = s->read.items[i].seq;
         bool stays = visit(s, pass, i);
@@ -534,7 +535,8 @@ static replog_status visit_some(struct step *s, struct compaction_pass *pass,
         spend(&s->budget->read_bytes, sizeof *entries);
         if (e.is_slab && !s->budget->slab_bytes) s->budget->slab_bytes = 1; /* stays a slab */
         if (ARRAY_GROW(entries, n, capacity))
-            entries[n++] = (struct read_entry){e.first_offset, e.last_offset, first, s->read.n};
+            entries[n++] = (struct read_entry){e.first_offset, e.last_offset, first, s->read.n,
+                                               e.single.codec != 0};
         else
             status = kept_no_memory(err);
     }

@@ -175,7 +175,7 @@ replog_status kept_list_add_entry(struct kept_list *list, const struct kept_entr
     if (!e->is_slab)
         kept_list_add(list,
                       (struct kept_item){r->offset, r->seq, r->time_us,
-                                         .noted_seq = r->seq ? 0 : e->keep_seq},
+                                         .noted_seq = r->seq ? 0 : e->keep_seq, .codec = r->codec},
                       r->bytes);
     if (list->bytes.failed || error == KAFKA_STORAGE_ERROR) return kept_no_memory(err);
     if (!error) return REPLOG_OK;

@@ -38,7 +38,7 @@ static inline uint64_t kept_list_bytes(const struct kept_list *list) {
 static inline struct kept_record kept_list_at(const struct kept_list *list, size_t i) {
     const struct kept_item *k = &list->items[i];
     return (struct kept_record){
-        k->offset, k->seq, k->time_us, {list->bytes.data + k->at, k->size_bytes}};
+        k->offset, k->seq, k->time_us, {list->bytes.data + k->at, k->size_bytes}, 0};
 }
 /* Appends a record with a copy of its bytes. */
 void kept_list_add(struct kept_list *list, struct kept_item item, struct slice bytes);
