@@ -10,6 +10,7 @@ if(NOT RDKAFKA_FOUND)
 endif()
 add_executable(replog-import acls.c compare.c connection.c groups.c import.c main.c plan.c run.c
                              source.c target.c topic_settings.c transfer.c)
-target_sources(replog-import PRIVATE net/brokers.c net/link.c net/login.c net/relay.c net/security.c)
+target_sources(replog-import PRIVATE net/brokers.c net/link.c net/login.c net/relay.c net/security.c
+                                     unread.c)
 target_link_libraries(replog-import PRIVATE replog_cli replog_patterns replog_properties
                                             PkgConfig::RDKAFKA replog_options)

@@ -39,6 +39,7 @@ struct import_partition {
     int64_t leader, leader_epoch; /* in the source; the leader -1: none is known */
     uint64_t fetched_high;        /* the high watermark in the last fetch */
     uint64_t start, next; /* of the target: first offset, and end with the appends in flight */
+    uint64_t unread;      /* the lowest offset that a group has yet to read; see unread.h */
     uint32_t max_value_bytes;
     bool has_appends; /* so the target takes no more kept records */
     bool is_stopped;  /* by a problem that was reported */

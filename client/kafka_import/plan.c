@@ -7,6 +7,7 @@
 #include "client/kafka_import/groups.h"
 #include "client/kafka_import/run.h"
 #include "client/kafka_import/source.h"
+#include "client/kafka_import/unread.h"
 #include "client/lib/calls/batch.h"
 
 /* The largest partition of each topic is sampled at a few places. */
@@ -97,7 +98,8 @@ replog_status plan_print(struct import *im) {
     size_t n_groups = 0;
     im->explains = true;
     bool has_failed = run_load(im) || groups_fetch(im, false, &n_groups) ||
-                      acls_choose(im, &acls, true) || print_space(im);
+                      unread_check(im, &im->k.err) || acls_choose(im, &acls, true) ||
+                      print_space(im);
     acls_free(&acls);
     if (has_failed) return im->k.err.status;
     groups_explain(im, n_groups);

@@ -15,6 +15,7 @@
 #include "client/kafka_import/target.h"
 #include "client/kafka_import/topic_settings.h"
 #include "client/kafka_import/transfer.h"
+#include "client/kafka_import/unread.h"
 
 enum { PAUSE_MS = 1000, STEP_MS = 50, REPORT_MS = 10000, LIST_MS = 30000, PATIENCE_MS = 300000 };
 
@@ -144,7 +145,7 @@ struct rest {
 
 /* Needs a survey with the high watermarks. */
 static replog_status observe(struct import *im, struct rest *rests, size_t *n_groups) {
-    if (groups_fetch(im, true, n_groups)) return im->k.err.status;
+    if (groups_fetch(im, true, n_groups) || unread_check(im, &im->k.err)) return im->k.err.status;
     EACH_PARTITION (im, p) {
         rests[p - im->partitions].high = p->high;
         if (p->topic->stage <= STAGE_BEGUN && p->high > p->end)

@@ -50,6 +50,10 @@ static struct topic_name name_of(struct slice name) {
     return copy;
 }
 
+struct import_topic *source_find(const struct import *im, struct slice name) {
+    return import_find(im, name_of(name).text);
+}
+
 static struct import_partition *find_partition(struct import_topic *t, int64_t index) {
     return t && (uint64_t)index < t->n_partitions ? &t->partitions[index] : NULL;
 }
@@ -110,7 +114,7 @@ replog_status source_list(struct import *im, replog_error *err) {
                 (struct import_partition){.topic = t, .index = (int32_t)i, .leader = NO_LEADER};
     }
     for (size_t i = 0; i < m->topics.n; i++)
-        take_leaders(import_find(im, name_of(m->topics.items[i].name).text), &m->topics.items[i]);
+        take_leaders(source_find(im, m->topics.items[i].name), &m->topics.items[i]);
     return REPLOG_OK;
 }
 
@@ -178,7 +182,7 @@ struct survey {
 
 static replog_status take_bounds(struct survey *s, const struct kafka_listed_topic *listed,
                                  replog_error *err) {
-    struct import_topic *t = import_find(s->im, name_of(listed->name).text);
+    struct import_topic *t = source_find(s->im, listed->name);
     replog_status status = REPLOG_OK;
     for (size_t i = 0; i < listed->partitions.n; i++) {
         const struct kafka_listed_partition *item = &listed->partitions.items[i];
@@ -322,7 +326,7 @@ static void take_batches(struct read *r, struct import_partition *p,
 }
 
 static void take_topic(struct read *r, const struct kafka_fetched_topic *fetched) {
-    struct import_topic *t = import_find(r->im, name_of(fetched->name).text);
+    struct import_topic *t = source_find(r->im, fetched->name);
     for (size_t i = 0; i < fetched->partitions.n && !r->failure.status; i++) {
         struct kafka_fetched_partition *item = &fetched->partitions.items[i];
         struct import_partition *p = find_partition(t, item->partition_index);

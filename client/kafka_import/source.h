@@ -12,6 +12,8 @@
 
 /* Creates the topics and partitions of an import that has none. */
 replog_status source_list(struct import *im, replog_error *err);
+/* Returns the selected topic with a name from a reply, or NULL. */
+struct import_topic *source_find(const struct import *im, struct slice name);
 /* Sets *has_changed if Kafka now has other selected topics or partitions. */
 replog_status source_check_list(struct import *im, bool *has_changed, replog_error *err);
 /* Sets `low` and `end` of all partitions, and `high` on request. */

@@ -1,6 +1,8 @@
 /* A hidden record costs 8 bytes, and the old part of a compacted partition may lack billions of
  * offsets. So that part becomes kept records (LOG_IMPORT), whose gaps cost nothing. replog compacts
- * these at once, so younger records are appended: a group may not have read them yet. */
+ * these at once. So they end at the first record that is young, or that a group has yet to read.
+ *
+ * Each record takes the codec of its batch along, with which replog compresses it again. */
 #include "client/kafka_import/transfer.h"
 
 #include <inttypes.h>
@@ -9,8 +11,11 @@
 #include "base/error.h"
 #include "client/kafka_import/source.h"
 #include "client/kafka_import/target.h"
+#include "client/kafka_import/unread.h"
 #include "client/lib/calls/batch.h"
+#include "client/lib/calls/probe.h"
 #include "client/lib/calls/record_extras.h"
+#include "record/levels.h"
 
 enum {
     ROUND_MS = 10000, /* so the comparison finds the records in the caches of both sides */
@@ -25,14 +30,17 @@ struct transfer {
     struct import *im;
     struct import_partition *partition;
     replog_batch *batch;
+    enum kafka_codec codec; /* of the records in `batch` */
     struct buffer page;
     uint64_t page_offset, n_pages;
     bool has_sent, has_hidden;
+    bool keeps_codecs; /* the target has LEVEL_KEPT_CODECS */
 };
 
+/* With compact,delete, the check of retention.bytes could not count kept records. */
 static bool takes_kept(const struct import_partition *p) {
-    return !p->has_appends && partition_compacts(p) &&
-           !strstr(p->topic->settings.texts[SETTING_POLICY].text, "delete");
+    return !p->has_appends &&
+           settings_record(&p->topic->settings).topic[TOPIC_POLICY] == TOPIC_COMPACTS;
 }
 
 /* ---- Appends */
@@ -46,6 +54,8 @@ static replog_status send_batch(struct transfer *x, bool is_first_of_kind, replo
         is_first_of_kind || !x->has_sent || replog_batch_bytes(x->batch) > REPLOG_MAX_VALUE_BYTES;
     if (replog_client_log(im->cli.client, partition_log(x->partition).text, &log, err))
         return err->status;
+    client_batch_set_codec(x->batch, x->codec);
+    x->codec = KAFKA_PLAIN;
     window_send(&im->window, log, x->batch, (replog_append_options){0});
     replog_client_close(log);
     x->has_sent = x->partition->has_appends = true;
@@ -97,7 +107,8 @@ static replog_status keep(struct transfer *x, const struct import_record *r, rep
                                                  0,
                                                  clock_wall_us(),
                                                  {b.blob->data + BLOCK_HEADER_BYTES,
-                                                  b.blob->size_bytes - BLOCK_HEADER_BYTES}},
+                                                  b.blob->size_bytes - BLOCK_HEADER_BYTES},
+                                                 x->keeps_codecs ? (uint8_t)r->codec : 0},
                            &x->page);
     block_builder_free(&b);
     return status;
@@ -125,10 +136,15 @@ static replog_status turn_to(struct transfer *x, struct import_partition *p, rep
     return status;
 }
 
-/* Ends the kept records of the partition at that offset, unless they have ended. */
+/* Extends the kept records of the partition over a gap, at most up to that offset. */
+static void keep_gap(struct import_partition *p, uint64_t offset) {
+    p->next = max_u64(p->next, min_u64(offset, p->unread));
+}
+
+/* Ends them there, unless they have ended. */
 static replog_status end_kept(struct transfer *x, uint64_t offset, replog_error *err) {
     if (!takes_kept(x->partition)) return REPLOG_OK;
-    x->partition->next = offset;
+    keep_gap(x->partition, offset);
     replog_status status = send_page(x, err);
     x->partition->has_appends = true;
     return status;
@@ -155,9 +171,10 @@ static replog_status take_record(void *user, struct import_partition *p,
     size_t size_bytes = r->key.size_bytes + r->value.size_bytes + replog_extras_bytes(r->extras);
     replog_error why;
     if (turn_to(x, p, err) || permit_value(im, p, r->value.size_bytes, err)) return err->status;
-    bool is_kept = takes_kept(p) && is_old(x, r);
-    bool is_full = is_kept ? x->page.size_bytes + size_bytes > PAGE_BYTES
-                           : replog_batch_bytes(x->batch) + size_bytes > BATCH_BYTES;
+    bool is_kept = takes_kept(p) && r->offset < p->unread && is_old(x, r);
+    bool is_full =
+        is_kept ? x->page.size_bytes + size_bytes > PAGE_BYTES
+                : replog_batch_bytes(x->batch) + size_bytes > BATCH_BYTES || r->codec != x->codec;
     if ((!is_kept && (end_kept(x, r->offset, err) || hide(x, r->offset, err))) ||
         (is_full && flush(x, err)))
         return err->status;
@@ -169,6 +186,7 @@ static replog_status take_record(void *user, struct import_partition *p,
                     r->offset, why.text);
         return REPLOG_OK;
     }
+    if (!is_kept) x->codec = r->codec;
     p->next = r->offset + 1;
     im->n_copied++;
     im->copied_bytes += size_bytes;
@@ -191,7 +209,26 @@ static void note_time(const struct import *im, struct import_partition *p) {
     if (p->next == p->end) p->receipt.reached_ms = im->surveyed_ms;
 }
 
-/* The last offset of a gap is always appended, or Kafka's consumers could not reach the end. */
+static replog_status prepare_kept(struct transfer *x, replog_error *err) {
+    struct status_reply reply;
+    bool is_needed = false;
+    EACH_PARTITION (x->im, p) is_needed |= p->from < p->to && takes_kept(p);
+    if (!is_needed) return REPLOG_OK;
+    replog_status status = client_get_status(x->im->cli.client, 0, &reply, err);
+    x->keeps_codecs = !status && reply.feature_level >= LEVEL_KEPT_CODECS;
+    return status ? status : unread_find(x->im, err);
+}
+
+/* Passes the offsets after the last record of a round. The last offset of a partition is always
+ * appended, or Kafka's consumers could not reach the end. */
+static replog_status pass_gap(struct transfer *x, struct import_partition *p, replog_error *err) {
+    replog_status status = turn_to(x, p, err);
+    if (!status && takes_kept(p) && p->from < p->end) keep_gap(p, p->from);
+    if (status || p->next == p->from) return status;
+    status = end_kept(x, p->from - 1, err);
+    return status ? status : hide(x, p->from, err);
+}
+
 replog_status transfer_round(struct import *im, replog_error *err) {
     struct transfer x = {im, .batch = replog_batch_new()};
     if (!x.batch) return error_no_memory(err, "a batch");
@@ -201,14 +238,15 @@ replog_status transfer_round(struct import *im, replog_error *err) {
         p->to = partition_is_open(p) ? p->end : 0;
         if (p->next == p->start) p->receipt.reached_ms = im->surveyed_ms;
     }
-    replog_status status = source_read(
-        im, (struct source_reading){im->partitions, im->n_partitions, take_record, &x, ROUND_MS},
-        err);
+    replog_status status = prepare_kept(&x, err);
+    if (!status)
+        status = source_read(
+            im,
+            (struct source_reading){im->partitions, im->n_partitions, take_record, &x, ROUND_MS},
+            err);
     EACH_PARTITION (im, p) {
         if (status || !partition_is_open(p)) continue;
-        if (p->from > p->next &&
-            (turn_to(&x, p, err) || end_kept(&x, p->from - 1, err) || hide(&x, p->from, err)))
-            status = err->status;
+        if (p->from > p->next) status = pass_gap(&x, p, err);
         note_time(im, p);
     }
     if (!status) status = flush(&x, err);
