@@ -5,13 +5,7 @@
 #include "kafka/groups/mixed_group.h"
 #include "server/kafka/groups/table_type.h"
 
-enum {
-    GROUPS_MAX = 16384,
-    GROUPS_MAX_BYTES = 64 << 20,
-    GROUPS_OFFSETS_BYTES = 48 << 20,   /* above it, offsets cannot grow, but members can join */
-    GROUPS_MAX_METADATA_LENGTH = 4096, /* of an offset, in characters */
-    GROUPS_GUARD_MS = 45000            /* the usual session of a member */
-};
+enum { GROUPS_GUARD_MS = 45000 }; /* the usual session of a member */
 #define GROUPS_ARE_FULL                                                                            \
     "the cluster has 16384 groups, or 48 MiB of their members and offsets: delete unused groups"
 

@@ -19,6 +19,13 @@ enum {
     GROUP_MAX_MEMBERS = 2048,
     GROUP_MAX_BYTES = 1000000 /* of all members, so that one record has room for them */
 };
+/* The limits of all groups of a cluster. */
+enum {
+    GROUPS_MAX = 16384,
+    GROUPS_MAX_BYTES = 64 << 20,
+    GROUPS_OFFSETS_BYTES = 48 << 20,  /* above it, offsets cannot grow, but members can join */
+    GROUPS_MAX_METADATA_LENGTH = 4096 /* of an offset, in characters */
+};
 enum group_state {
     GROUP_EMPTY,
     GROUP_PREPARING,
