@@ -2,12 +2,11 @@
 
 #include <stdlib.h>
 
-#include "access/acl.h"
 #include "base/array.h"
 #include "base/error.h"
 #include "base/hash.h"
 #include "client/cli/copy/copy_table.h"
-#include "client/kafka_import/connection.h"
+#include "replog/store.h"
 
 enum { ACLS_A_REQUEST = 1000, NAME_BYTES = ACL_MAX_TEXT_BYTES + 1, WHY_BYTES = 2 * NAME_BYTES };
 
@@ -19,8 +18,9 @@ enum fact_flag {
      * group: it has a position. */
     IS_CONCERNED = 4,
     WAS_ASKED = 8,
-    IS_KNOWN = 16,   /* of a principal: replog has a user or a line of the access file for it */
-    IS_WITHHELD = 32 /* of an ACL */
+    IS_KNOWN = 16,    /* of a principal: replog had a caller with its name before the import */
+    IS_WITHHELD = 32, /* of an ACL: it is not copied */
+    IS_REFUSED = 64   /* of a DENY: --without does not permit that */
 };
 struct fact {
     uint64_t hash, flags;
@@ -28,8 +28,11 @@ struct fact {
 
 struct choice {
     struct import *im;
+    enum moment moment;
+    struct chosen_acls *chosen;
+    struct kafka_caller k;
     struct acl *acls; /* of Kafka; the DENYs come first */
-    size_t n, n_denies;
+    size_t n, n_denies, n_in_replog;
     struct copy_table facts;
     struct fact spare; /* stands in if memory is lacking */
     bool has_failed;
@@ -79,211 +82,208 @@ static bool limits(const struct acl *deny, const struct acl *allow) {
            (applies(deny, allow->name) || applies(allow, deny->name));
 }
 
+/* Reports a finding about an ACL. The kind NULL refuses it, unless --without names it. */
 static void say(struct choice *c, const char *kind, const struct acl *acl, const char *text,
                 const char *more) {
     struct buffer subject = {0};
     acl_print(acl, &subject);
     buffer_u8(&subject, 0);
-    import_say(c->im, kind, subject.failed ? "an ACL" : (const char *)subject.data, "%s%s", text,
-               more);
+    c->has_failed |= subject.failed;
+    if (!subject.failed && kind)
+        import_say(c->im, kind, (const char *)subject.data, "%s%s", text, more);
+    else if (!subject.failed)
+        import_refuse(c->im, "acl", (const char *)subject.data, "%s%s", text, more);
     buffer_free(&subject);
 }
 
 /* ---- Both sides */
 
-/* librdkafka returns no ACLs and no error if Kafka denies the request. The settings of a broker
- * show that case: a user who reads topics without any ACL may read those, too. */
-static rd_kafka_resp_err_t probe_cluster(struct import *im) {
-    char id[16];
-    (void)snprintf(id, sizeof id, "%d", (int)im->metadata.brokers.items->node_id);
-    rd_kafka_ConfigResource_t *broker = rd_kafka_ConfigResource_new(RD_KAFKA_RESOURCE_BROKER, id);
-    rd_kafka_AdminOptions_t *options = connection_options(im);
-    rd_kafka_queue_t *queue = rd_kafka_queue_new(im->source);
-    rd_kafka_event_t *event;
-    size_t n = 0;
-    rd_kafka_DescribeConfigs(im->source, &broker, 1, options, queue);
-    rd_kafka_resp_err_t code = connection_await(queue, &event);
-    const rd_kafka_ConfigResource_t **found =
-        code ? NULL : rd_kafka_DescribeConfigs_result_resources(event, &n);
-    if (n &&
-        rd_kafka_ConfigResource_error(*found) == RD_KAFKA_RESP_ERR_CLUSTER_AUTHORIZATION_FAILED)
-        code = RD_KAFKA_RESP_ERR_CLUSTER_AUTHORIZATION_FAILED;
-    rd_kafka_event_destroy(event);
-    rd_kafka_ConfigResource_destroy(broker);
-    rd_kafka_AdminOptions_destroy(options);
-    return code;
+static void report_invalid(struct choice *c, const struct acl *acl, const char *why) {
+    char name[2 * sizeof(struct import_name) + 8];
+    (void)snprintf(name, sizeof name, "%s on %s", import_name_of(acl->principal).text,
+                   import_name_of(acl->name).text);
+    if (acl->permission != ACL_ALLOW)
+        import_refuse(c->im, "acl", name, "this DENY cannot be copied: %s", why);
+    else if (c->im->lists && c->im->acls != ACLS_NONE)
+        import_say(c->im, "withheld", name, "this ALLOW cannot be copied: %s", why);
 }
 
-static replog_status ask_kafka(struct choice *c, rd_kafka_event_t **event) {
-    struct import *im = c->im;
-    rd_kafka_AclBindingFilter_t *all = rd_kafka_AclBindingFilter_new(
-        RD_KAFKA_RESOURCE_ANY, NULL, RD_KAFKA_RESOURCE_PATTERN_ANY, NULL, NULL,
-        RD_KAFKA_ACL_OPERATION_ANY, RD_KAFKA_ACL_PERMISSION_TYPE_ANY, NULL, 0);
-    rd_kafka_AdminOptions_t *options = connection_options(im);
-    rd_kafka_queue_t *queue = rd_kafka_queue_new(im->source);
-    size_t n = 0, n_unknown = 0;
-    rd_kafka_DescribeAcls(im->source, all, options, queue);
-    rd_kafka_resp_err_t code = connection_await(queue, event);
-    rd_kafka_AdminOptions_destroy(options);
-    rd_kafka_AclBinding_destroy(all);
-    const rd_kafka_AclBinding_t **found =
-        code ? NULL : rd_kafka_DescribeAcls_result_acls(*event, &n);
-    if (!code && !n && im->metadata.brokers.n) code = probe_cluster(im);
-    if (code == RD_KAFKA_RESP_ERR_CLUSTER_AUTHORIZATION_FAILED)
-        import_say(im, "refused", "ACLs",
-                   "Kafka's user needs DESCRIBE on the cluster, without which Kafka "
-                   "also hides groups: add that ACL, or give --acls none");
-    else if (code && code != RD_KAFKA_RESP_ERR_SECURITY_DISABLED)
-        return connection_fail(im, code, "its ACLs");
-    else if (!n)
-        import_say(im, "differs", "ACLs",
-                   "Kafka shows none. If it has some, its user needs DESCRIBE on the cluster. With "
-                   "TLS, replog's users need ACLs: see 'replog acl add'");
-    if (!n) return REPLOG_OK;
-    if (!(c->acls = calloc(n, sizeof *c->acls))) return error_no_memory(&im->k.err, "the ACLs");
-    for (size_t i = 0; i < n; i++) {
-        const rd_kafka_AclBinding_t *b = found[i]; /* its numbers are Kafka's */
-        const struct acl acl = {rd_kafka_AclBinding_restype(b),
-                                slice_of_text(rd_kafka_AclBinding_name(b)),
-                                rd_kafka_AclBinding_resource_pattern_type(b),
-                                slice_of_text(rd_kafka_AclBinding_principal(b)),
-                                slice_of_text(rd_kafka_AclBinding_host(b)),
-                                rd_kafka_AclBinding_operation(b),
-                                rd_kafka_AclBinding_permission_type(b)};
-        replog_error why;
-        if (!acl_check(&acl, &why))
-            c->acls[c->n++] = acl;
-        else if (acl.resource == RD_KAFKA_RESOURCE_UNKNOWN &&
-                 rd_kafka_version() < MENDED_LIBRDKAFKA)
-            n_unknown++;
-        else
-            import_say(im, acl.permission == ACL_DENY ? "refused" : "withheld",
-                       (const char *)acl.principal.data, "its ACL for %s cannot be copied: %s",
-                       (const char *)acl.name.data, why.text);
+static void take_kafka(struct choice *c, const struct sight *sight) {
+    replog_error why;
+    for (const struct acl *acl = sight->acls; acl < sight->acls + sight->n_acls; acl++) {
+        if (acl_check(acl, &why)) {
+            report_invalid(c, acl, why.text);
+            continue;
+        }
+        *facts_of_acl(c, acl) |= IN_KAFKA;
+        c->acls[c->n++] = *acl;
+        if (acl->permission != ACL_DENY) continue;
+        c->acls[c->n - 1] = c->acls[c->n_denies];
+        c->acls[c->n_denies++] = *acl;
     }
-    if (n_unknown)
-        import_say(im, "refused", "ACLs",
-                   "librdkafka %s cannot read %zu ACLs, such as those of transactional ids: use "
-                   "2.6.1 or later, as in Debian 13, or give --acls none",
-                   rd_kafka_version_str(), n_unknown);
-    for (size_t i = 0; i < c->n; i++) {
-        const struct acl acl = c->acls[i];
-        *facts_of_acl(c, &acl) |= IN_KAFKA;
-        if (acl.permission != ACL_DENY) continue;
-        c->acls[i] = c->acls[c->n_denies];
-        c->acls[c->n_denies++] = acl;
-    }
-    return REPLOG_OK;
 }
 
-static replog_status ask_replog(struct choice *c) {
-    struct kafka_caller *k = &c->im->k;
-    const struct kafka_describe_acls_request all = {
-        ACL_ANY, .pattern_type_filter = ACL_ANY, .operation = ACL_ANY, .permission_type = ACL_ANY};
+static replog_status ask_replog(struct choice *c, replog_error *err) {
+    struct kafka_caller *k = &c->k;
     struct kafka_describe_acls_reply reply;
-    if (kafka_call_describe_acls(k, &all, &reply) ||
+    if (kafka_call_describe_acls(k, &ALL_ACLS, &reply) ||
         kafka_call_list_groups(k, &(struct kafka_list_groups_request){0}, &c->groups) ||
         kafka_call_list_transactions(
             k, &(struct kafka_list_transactions_request){.duration_filter = -1}, &c->transactions))
-        return k->err.status;
-    for (size_t i = 0; i < reply.resources.n; i++) {
-        const struct kafka_acl_resource *r = &reply.resources.items[i];
-        for (const struct kafka_acl_description *d = r->acls.items; d < r->acls.items + r->acls.n;
-             d++) {
-            const struct acl acl = {r->resource_type,  r->resource_name, r->pattern_type,
-                                    d->principal,      d->host,          d->operation,
-                                    d->permission_type};
-            if (!((*facts_of_acl(c, &acl) |= IN_REPLOG) & IN_KAFKA))
+        return error_copy(err, &k->err);
+    EACH_ITEM (reply.resources, r)
+        EACH_ITEM (r->acls, d) {
+            c->n_in_replog++;
+            if (!((*facts_of_acl(c, &ACL_OF_DESCRIPTION(r, d)) |= IN_REPLOG) & IN_KAFKA))
                 *facts_of(c, 0, d->principal) |= IN_REPLOG;
         }
-    }
     return REPLOG_OK;
 }
 
-static replog_status ask_name(struct choice *c, struct slice name, bool *is_known) {
+static replog_status check_access(struct choice *c, struct slice name,
+                                  struct kafka_check_access_reply *reply, replog_error *err) {
     const struct kafka_check_access_request request = {
         name, slice_of_text(""), ACL_DESCRIBE, ACL_CLUSTER, slice_of_text(ACL_CLUSTER_NAME)};
-    struct kafka_check_access_reply reply;
-    if (kafka_call_check_access(&c->im->k, &request, &reply)) return c->im->k.err.status;
-    *is_known |= reply.is_known;
-    return REPLOG_OK;
+    return kafka_call_check_access(&c->k, &request, reply) ? error_copy(err, &c->k.err) : REPLOG_OK;
 }
 
-/* Asks replog once whether it knows a principal, and reports one that still needs a password. The
+/* ---- Users. IMPORT_LOG has the principal of each new one as a key, which no topic can have. Its
+ * value is the source_id. */
+
+static replog_status find_announced(struct import *im, struct slice principal, bool *is_found,
+                                    replog_error *err) {
+    replog_client *log = NULL;
+    void *value = NULL;
+    size_t size_bytes = 0;
+    if (!catalog_log(&im->catalog, slice_of_text(IMPORT_LOG))) return REPLOG_OK;
+    replog_status status = replog_client_log(im->cli.client, IMPORT_LOG, &log, err);
+    if (!status)
+        status = replog_get(log, principal.data, principal.size_bytes, false, 0, &value,
+                            &size_bytes, NULL, err);
+    *is_found = !status && size_bytes == sizeof im->source_id && get_u64(value) == im->source_id;
+    free(value);
+    replog_client_close(log);
+    return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
+}
+
+static replog_status announce(struct import *im, const struct slice *principals, size_t n,
+                              replog_error *err) {
+    replog_client *log = NULL;
+    replog_batch *batch = replog_batch_new();
+    uint8_t value[sizeof im->source_id];
+    put_u64(value, im->source_id);
+    replog_status status = batch ? replog_client_log(im->cli.client, IMPORT_LOG, &log, err)
+                                 : error_no_memory(err, "a batch");
+    for (size_t i = 0; !status && i < n; i++)
+        status = replog_batch_put(batch, principals[i].data, principals[i].size_bytes, value,
+                                  sizeof value, err);
+    if (!status) status = replog_append(log, batch, NULL, NULL, err);
+    replog_batch_free(batch);
+    replog_client_close(log);
+    return status;
+}
+
+static void ask_for_password(struct import *im, struct slice principal, const char *when) {
+    const struct import_name whole = import_name_of(principal);
+    const char *name = whole.text + strlen(ACL_USER_PREFIX);
+    if (strstr(name, "CN="))
+        import_say(im, "password", name,
+                   "it needs a certificate with this subject that replog trusts");
+    else
+        import_say(
+            im, "password", name,
+            "Kafka gives out no passwords: unless this user has a certificate, run 'replog user set' %s",
+            when);
+}
+
+/* Asks replog once whether it knows a principal, and notes a new one. The
  * access file has a certificate by its common name, but an ACL may have its whole subject. */
-static replog_status ask_principal(struct choice *c, const struct acl *acl) {
-    const char *name = (const char *)acl->principal.data;
-    bool is_known = false;
+static replog_status ask_principal(struct choice *c, const struct acl *acl, replog_error *err) {
+    const struct import_name principal = import_name_of(acl->principal);
     if ((*facts_of(c, 0, acl->principal) & WAS_ASKED) || is_anybody(acl) ||
-        strncmp(name, ACL_USER_PREFIX, strlen(ACL_USER_PREFIX)) != 0)
+        strncmp(principal.text, ACL_USER_PREFIX, strlen(ACL_USER_PREFIX)) != 0)
         return REPLOG_OK;
-    const char *common = strstr(name += strlen(ACL_USER_PREFIX), "CN=");
-    if (ask_name(c, slice_of_text(name), &is_known) ||
-        (common &&
-         ask_name(c, (struct slice){(const uint8_t *)common + 3, strcspn(common + 3, ",")},
-                  &is_known)))
-        return c->im->k.err.status;
-    *facts_of(c, 0, acl->principal) |= WAS_ASKED | (is_known ? IS_KNOWN : 0);
-    if (!is_known)
-        import_say(c->im, "password", name, "%s",
-                   common ? "it needs a certificate with this subject that replog trusts"
-                          : "Kafka gives out no passwords: after 'finish', run 'replog user set', "
-                            "unless it has a certificate");
+    const char *name = principal.text + strlen(ACL_USER_PREFIX), *common = strstr(name, "CN=");
+    struct kafka_check_access_reply reply;
+    bool is_announced = false;
+    replog_status status = check_access(c, slice_of_text(name), &reply, err);
+    if (!status && !reply.is_known && common)
+        status = check_access(
+            c, (struct slice){(const uint8_t *)common + 3, strcspn(common + 3, ",")}, &reply, err);
+    if (!status && reply.is_known)
+        status = find_announced(c->im, acl->principal, &is_announced, err);
+    if (status) return status;
+    *facts_of(c, 0, acl->principal) |= WAS_ASKED | (reply.is_known && !is_announced ? IS_KNOWN : 0);
+    if (reply.is_known || c->im->acls == ACLS_NONE) return REPLOG_OK;
+    c->chosen->new_users[c->chosen->n_new_users++] = acl->principal;
+    if (c->moment == AT_PLAN) ask_for_password(c->im, acl->principal, "once 'run' has named it");
     return REPLOG_OK;
 }
 
 /* ---- The choice */
 
-/* Returns true if an ACL for topics applies to an imported one, and notes that for those topics. */
-static bool applies_to_import(struct choice *c, const struct acl *acl) {
-    const struct import *im = c->im;
+/* Returns the first selected topic to which an ACL for topics may apply. They are neighbours. */
+static struct import_topic *first_topic(const struct import *im, const struct acl *acl) {
     size_t i = 0;
     if (!slice_is(acl->name, "*"))
         ARRAY_SKIP_WHILE(i, im->n_topics,
                          slice_compare(slice_of_text(im->topics[i].name), acl->name) < 0);
-    bool is_found = false;
-    for (; i < im->n_topics && applies(acl, slice_of_text(im->topics[i].name)); i++) {
-        is_found |= im->topics[i].stage <= STAGE_BEGUN;
-        *facts_of(c, ACL_TOPIC, slice_of_text(im->topics[i].name)) |= IS_CONCERNED;
-    }
-    return is_found;
+    return im->topics + i;
+}
+#define EACH_TOPIC_OF(im, acl, t)                                                                  \
+    for (struct import_topic *t = first_topic(im, acl);                                            \
+         t < (im)->topics + (im)->n_topics && applies(acl, slice_of_text(t->name)); t++)
+
+/* Returns true if an ACL applies to an imported topic, or to a group with a position in one. */
+static bool applies_to_import(const struct import *im, const struct acl *acl) {
+    if (acl->resource == ACL_TOPIC)
+        EACH_TOPIC_OF (im, acl, t)
+            if (t->stage <= STAGE_BEGUN) return true;
+    if (acl->resource == ACL_GROUP)
+        EACH_TOPIC (im, t)
+            EACH_ITEM (t->positions, p)
+                if (applies(acl, p->group)) return true;
+    return false;
 }
 
-static bool is_other_topic(const struct import *im, const struct acl *acl, const char *log,
-                           struct slice *found) {
-    struct log_name name = {""};
-    *found = slice_of_text(log);
-    if (!applies(acl, *found) || *log == '#') return false;
-    if (!topics_split_mark(*found, found)) (void)topics_split_name(log, found, &(uint64_t){0});
-    memcpy(name.text, found->data, min_u64(found->size_bytes, sizeof name.text - 1));
-    const struct import_topic *t = import_find(im, name.text);
-    *found = slice_of_text(log);
+static bool is_other_topic(const struct import *im, const struct acl *acl, const char *log) {
+    struct slice topic = slice_of_text(log);
+    if (!applies(acl, topic) || *log == '#' || slice_is(topic, IMPORT_LOG)) return false;
+    if (!topics_split_mark(topic, &topic)) (void)topics_split_name(log, &topic, &(uint64_t){0});
+    const struct import_topic *t = import_find(im, import_name_of(topic).text);
     return !t || t->stage == STAGE_REFUSED;
 }
 
-/* Returns something outside of the import to which an ACL applies, or an empty text. */
+/* Returns something in replog outside of the import to which an ACL applies, or an empty text. */
+static struct slice find_in_replog(struct choice *c, const struct acl *acl) {
+    const struct import *im = c->im;
+    if (acl->resource == ACL_CLUSTER) return slice_of_text("the whole cluster");
+    if (acl->pattern == ACL_LITERAL && slice_is(acl->name, "*")) return slice_of_text("every name");
+    for (size_t i = 0; acl->resource == ACL_TOPIC && i < im->catalog.n; i++)
+        if (is_other_topic(im, acl, im->catalog.logs[i].info.name))
+            return slice_of_text(im->catalog.logs[i].info.name);
+    if (acl->resource == ACL_GROUP)
+        EACH_ITEM (c->groups.groups, g)
+            if (applies(acl, g->group_id) && !(*facts_of(c, ACL_GROUP, g->group_id) & IS_CONCERNED))
+                return g->group_id;
+    if (acl->resource == ACL_TXN)
+        EACH_ITEM (c->transactions.transaction_states, x)
+            if (applies(acl, x->transactional_id)) return x->transactional_id;
+    return slice_of_text("");
+}
+
+/* Does the same for an ALLOW, which must not reach the topics of a later import either. */
 static struct slice find_beyond(struct choice *c, const struct acl *acl) {
     const struct import *im = c->im;
-    struct slice name;
-    if (acl->resource == ACL_CLUSTER)
-        return slice_of_text(acl->operation == ACL_IDEMPOTENT_WRITE ? "" : "the whole cluster");
-    if (acl->pattern == ACL_LITERAL && slice_is(acl->name, "*")) return slice_of_text("every name");
-    if (acl->resource == ACL_TOPIC && !applies_to_import(c, acl)) return acl->name;
-    bool is_of_topics = acl->resource == ACL_TOPIC && acl->pattern == ACL_PREFIXED;
-    if (is_of_topics && applies(acl, name = slice_of_text(IMPORT_LOG))) return name;
-    for (size_t i = 0; is_of_topics && i < im->catalog.n; i++)
-        if (is_other_topic(im, acl, im->catalog.logs[i].info.name, &name)) return name;
-    for (size_t i = 0; is_of_topics && i < im->metadata.topics.n; i++)
-        if (is_other_topic(im, acl, (const char *)im->metadata.topics.items[i].name.data, &name))
-            return name;
-    for (size_t i = 0; acl->resource == ACL_GROUP && i < c->groups.groups.n; i++)
-        if (applies(acl, name = c->groups.groups.items[i].group_id) &&
-            !(*facts_of(c, ACL_GROUP, name) & IS_CONCERNED))
-            return name;
-    for (size_t i = 0; acl->resource == ACL_TXN && i < c->transactions.transaction_states.n; i++)
-        if (applies(acl, name = c->transactions.transaction_states.items[i].transactional_id))
-            return name;
-    return slice_of_text("");
+    if (acl->resource == ACL_CLUSTER && acl->operation == ACL_IDEMPOTENT_WRITE)
+        return slice_of_text("");
+    const struct slice name = find_in_replog(c, acl);
+    if (name.size_bytes || acl->resource != ACL_TOPIC || acl->pattern != ACL_PREFIXED) return name;
+    if (applies(acl, slice_of_text(IMPORT_LOG))) return slice_of_text(IMPORT_LOG);
+    EACH_ITEM (im->metadata.topics, t)
+        if (applies(acl, t->name) && is_other_topic(im, acl, import_name_of(t->name).text))
+            return t->name;
+    return name;
 }
 
 static bool lacks_deny(struct choice *c, const struct acl *acl) {
@@ -292,120 +292,186 @@ static bool lacks_deny(struct choice *c, const struct acl *acl) {
     return false;
 }
 
-/* Writes why an ACL needs ACLS_ALL. Returns false if it does not. */
+static bool names_caller(struct choice *c, const struct acl *acl) {
+    return *facts_of(c, 0, acl->principal) & (IS_KNOWN | IN_REPLOG);
+}
+
+/* Writes why an ACL needs ACLS_ALL. Returns false if it does not. A DENY needs it if it could take
+ * a right that replog's callers have outside of the import. */
 static bool is_wide(struct choice *c, const struct acl *acl, char why[WHY_BYTES]) {
-    const struct slice beyond = find_beyond(c, acl);
+    const bool is_allow = acl->permission == ACL_ALLOW;
+    const struct slice beyond = is_allow                                  ? find_beyond(c, acl)
+                                : is_anybody(acl) || names_caller(c, acl) ? find_in_replog(c, acl)
+                                                                          : slice_of_text("");
     if (beyond.size_bytes)
         return snprintf(why, WHY_BYTES, "it also applies to %.*s",
                         (int)min_u64(beyond.size_bytes, NAME_BYTES), beyond.data);
-    bool exists = *facts_of(c, 0, acl->principal) & (IS_KNOWN | IN_REPLOG);
     return snprintf(why, WHY_BYTES, "%s",
-                    is_anybody(acl)      ? "it applies to all callers of replog"
-                    : exists             ? "replog has a caller with this name"
-                    : lacks_deny(c, acl) ? "a DENY that limits it is withheld"
-                                         : "");
+                    !is_allow              ? ""
+                    : is_anybody(acl)      ? "it applies to all callers of replog"
+                    : names_caller(c, acl) ? "replog has a caller with this name"
+                    : lacks_deny(c, acl)   ? "a DENY that limits it is not copied"
+                                           : "");
 }
 
 static bool is_concerned(struct choice *c, const struct acl *acl) {
-    if (acl->resource == ACL_TOPIC) return applies_to_import(c, acl);
+    if (acl->resource == ACL_TOPIC) return applies_to_import(c->im, acl);
     uint64_t flags = *facts_of(c, 0, acl->principal);
     flags |= *facts_of(c, 0, slice_of_text(ACL_USER_PREFIX "*"));
     return acl->resource <= ACL_TXN && ((flags & IS_CONCERNED) || is_anybody(acl));
 }
 
 static bool belongs(struct choice *c, const struct acl *acl) {
+    const bool is_deny = acl->permission == ACL_DENY;
+    if (is_deny && applies_to_import(c->im, acl)) return true;
+    if (c->im->acls == ACLS_NONE || (is_deny && c->moment == AT_RUN)) return false;
     if (is_concerned(c, acl)) return true;
-    for (size_t i = c->n_denies; acl->permission == ACL_DENY && i < c->n; i++)
+    for (size_t i = c->n_denies; is_deny && i < c->n; i++)
         if (limits(acl, &c->acls[i]) && is_concerned(c, &c->acls[i])) return true;
     return false;
 }
 
-static replog_status judge(struct choice *c, const struct acl *acl, struct chosen_acls *chosen,
-                           bool lists_all) {
-    char why[WHY_BYTES];
-    if (!belongs(c, acl)) return REPLOG_OK;
-    if (ask_principal(c, acl)) return c->im->k.err.status;
-    if (*facts_of_acl(c, acl) & IN_REPLOG) return REPLOG_OK;
-    bool needs_option = is_wide(c, acl, why);
-    if (needs_option && c->im->acls != ACLS_ALL) {
-        *facts_of_acl(c, acl) |= IS_WITHHELD;
-        say(c, "withheld", acl, why,
-            lists_all ? "; --acls all copies it" : "; if it is needed, use 'replog acl add'");
-        return REPLOG_OK;
-    }
-    if (lists_all || needs_option)
-        say(c, "acl", acl, needs_option ? "is copied, although " : "is copied", why);
-    chosen->items[chosen->n++] =
-        (struct kafka_acl_creation){acl->resource, acl->name,      acl->pattern,   acl->principal,
-                                    acl->host,     acl->operation, acl->permission};
-    return REPLOG_OK;
+static bool is_omitted(struct choice *c, const struct acl *acl) {
+    struct buffer text = {0};
+    acl_print(acl, &text);
+    buffer_u8(&text, 0);
+    bool is_named = !text.failed && import_omits(c->im, "acl", (const char *)text.data);
+    buffer_free(&text);
+    return is_named;
 }
 
-/* The DENYs come first, so that no ALLOW ever counts without them. */
-static replog_status choose(struct choice *c, struct chosen_acls *chosen, bool lists_all) {
+static void judge(struct choice *c, const struct acl *acl) {
+    const struct import *im = c->im;
+    const bool is_deny = acl->permission == ACL_DENY;
+    char why[WHY_BYTES];
+    const bool needs_option = is_wide(c, acl, why), is_named = is_omitted(c, acl);
+    if (!is_named && im->acls != ACLS_NONE && (!needs_option || im->acls == ACLS_ALL)) {
+        if (c->moment == AT_PLAN || (needs_option && (is_deny || im->lists)))
+            say(c, "acl", acl, needs_option ? "is copied, although " : "is copied", why);
+        c->chosen->items[c->chosen->n++] = (struct kafka_acl_creation){
+            acl->resource, acl->name,      acl->pattern,   acl->principal,
+            acl->host,     acl->operation, acl->permission};
+        c->chosen->n_denies += is_deny;
+        return;
+    }
+    *facts_of_acl(c, acl) |= is_deny && !is_named ? IS_WITHHELD | IS_REFUSED : IS_WITHHELD;
+    if (is_named)
+        say(c, NULL, acl, "this ACL stays in Kafka", "");
+    else if (is_deny && im->acls == ACLS_NONE)
+        say(c, NULL, acl, "--acls none would drop this restriction", ": remove that option");
+    else if (is_deny)
+        say(c, NULL, acl, why, ": give --acls all, or add it with 'replog acl add'");
+    else if (im->lists)
+        say(c, "withheld", acl, why,
+            c->moment == AT_PLAN ? "; --acls all copies it"
+                                 : "; if it is needed, use 'replog acl add'");
+}
+
+/* Notes which groups, principals and topics are concerned. */
+static void note_concerned(struct choice *c) {
     struct import *im = c->im;
-    if (!(chosen->items = calloc(c->n + 1, sizeof *chosen->items)))
-        return error_no_memory(&im->k.err, "the ACLs");
     EACH_TOPIC (im, t)
-        for (size_t i = 0; i < t->positions.n; i++)
-            *facts_of(c, ACL_GROUP, t->positions.items[i].group) |= IS_CONCERNED;
-    for (const struct acl *acl = c->acls; acl < c->acls + c->n; acl++)
-        if (acl->resource == ACL_TOPIC && acl->permission == ACL_ALLOW && applies_to_import(c, acl))
-            *facts_of(c, 0, acl->principal) |= IS_CONCERNED;
+        EACH_ITEM (t->positions, p) *facts_of(c, ACL_GROUP, p->group) |= IS_CONCERNED;
+    for (const struct acl *acl = c->acls + c->n_denies; acl < c->acls + c->n; acl++) {
+        if (acl->resource != ACL_TOPIC || !applies_to_import(im, acl)) continue;
+        *facts_of(c, 0, acl->principal) |= IS_CONCERNED;
+        EACH_TOPIC_OF (im, acl, t) *facts_of(c, ACL_TOPIC, slice_of_text(t->name)) |= IS_CONCERNED;
+    }
     EACH_TOPIC (im, t)
-        if (t->stage <= STAGE_BEGUN && !*facts_of(c, ACL_TOPIC, slice_of_text(t->name)))
+        if (im->lists && im->acls != ACLS_NONE && t->stage <= STAGE_BEGUN &&
+            !*facts_of(c, ACL_TOPIC, slice_of_text(t->name)))
             import_say(im, "differs", t->name,
                        "no ACL permits it. replog has no super.users and no "
                        "allow.everyone.if.no.acl.found: see 'replog acl add'");
-    for (const struct acl *acl = c->acls; acl < c->acls + c->n; acl++)
-        if (judge(c, acl, chosen, lists_all)) return im->k.err.status;
-    return c->has_failed ? error_no_memory(&im->k.err, "the ACLs") : REPLOG_OK;
+}
+
+/* The DENYs come first, so that no ALLOW ever counts without them. */
+static replog_status choose(struct choice *c, replog_error *err) {
+    note_concerned(c);
+    for (const struct acl *acl = c->acls; acl < c->acls + c->n; acl++) {
+        if (!belongs(c, acl)) continue;
+        replog_status status = ask_principal(c, acl, err);
+        if (status) return status;
+        bool is_due = c->moment != AT_RUN || acl->permission == ACL_DENY;
+        if (is_due && !(*facts_of_acl(c, acl) & IN_REPLOG)) judge(c, acl);
+    }
+    for (const struct acl *acl = c->acls; c->moment == AT_RUN && acl < c->acls + c->n_denies; acl++)
+        if (*facts_of_acl(c, acl) & IS_REFUSED)
+            EACH_TOPIC_OF (c->im, acl, t)
+                if (t->stage <= STAGE_BEGUN) t->stage = STAGE_REFUSED;
+    return REPLOG_OK;
 }
 
 /* Fails before the move if replog would refuse the ACLs at its end. */
-static replog_status check_enforced(struct import *im) {
-    const struct kafka_check_access_request request = {slice_of_text("*"), slice_of_text(""),
-                                                       ACL_DESCRIBE, ACL_CLUSTER,
-                                                       slice_of_text(ACL_CLUSTER_NAME)};
+static replog_status check_target(struct choice *c, replog_error *err) {
     struct kafka_check_access_reply reply;
-    if (kafka_call_check_access(&im->k, &request, &reply)) return im->k.err.status;
-    if (reply.flaws.n == 0) return REPLOG_OK;
-    const struct slice flaw = reply.flaws.items->name;
-    return kafka_call_fail(&im->k, REPLOG_FAILED_PRECONDITION, "%.*s. Or give --acls none",
-                           (int)flaw.size_bytes, (const char *)flaw.data);
+    if (c->n_in_replog + c->chosen->n > RIGHTS_MAX_ACLS)
+        return error_set(err, REPLOG_FAILED_PRECONDITION,
+                         "replog would have %zu ACLs, limit %d: replace some by ACLs for prefixes",
+                         c->n_in_replog + c->chosen->n, RIGHTS_MAX_ACLS);
+    replog_status status = check_access(c, slice_of_text("*"), &reply, err);
+    if (status || reply.flaws.n == 0) return status;
+    return error_set(err, REPLOG_FAILED_PRECONDITION, "target ACLs: %s. Or give --acls none",
+                     import_name_of(reply.flaws.items->name).text);
 }
 
-replog_status acls_choose(struct import *im, struct chosen_acls *chosen, bool lists_all) {
-    struct choice c = {.im = im};
-    bool is_over = true; /* then an ACL that replog lacks may have been revoked */
-    EACH_TOPIC (im, t) is_over &= t->stage > STAGE_BEGUN;
-    if (im->acls == ACLS_NONE || is_over) return REPLOG_OK;
-    im->k.kind = "target";
-    im->k.name = "ACLs";
-    im->k.is_quiet = true;
-    replog_status status = ask_kafka(&c, &chosen->event);
-    if (!status && c.acls) status = ask_replog(&c);
-    if (!status && c.acls) status = choose(&c, chosen, lists_all);
-    if (!status && chosen->n) status = check_enforced(im);
-    im->k.is_quiet = false;
+replog_status acls_choose(struct import *im, const struct sight *sight, enum moment moment,
+                          struct chosen_acls *chosen, replog_error *err) {
+    struct choice c = {im, moment, chosen, .k = import_caller(im, "ACLs")};
+    if (import_is_over(im)) return REPLOG_OK; /* an ACL that replog lacks may have been revoked */
+    if (!sight->n_acls && im->lists && im->acls != ACLS_NONE)
+        import_say(im, "differs", "ACLs",
+                   "Kafka has none. With TLS, replog's users need some: see 'replog acl add'");
+    if (!sight->n_acls) return REPLOG_OK;
+    c.k.is_quiet = true;
+    c.acls = calloc(sight->n_acls, sizeof *c.acls);
+    chosen->items = calloc(sight->n_acls, sizeof *chosen->items);
+    chosen->new_users = calloc(sight->n_acls, sizeof *chosen->new_users);
+    c.has_failed = !c.acls || !chosen->items || !chosen->new_users;
+    if (!c.has_failed) take_kafka(&c, sight);
+    replog_status status = c.has_failed ? REPLOG_OK : ask_replog(&c, err);
+    if (!status && !c.has_failed) status = choose(&c, err);
+    if (!status && c.has_failed) status = error_no_memory(err, "the ACLs");
+    if (!status && chosen->n) status = check_target(&c, err);
     copy_table_clear(&c.facts);
+    kafka_arena_free(&c.k.arena);
     free(c.acls);
     return status;
 }
 
-replog_status acls_create(struct import *im, const struct chosen_acls *chosen) {
-    im->k.kind = "target";
-    im->k.name = "ACLs";
-    for (size_t at = 0; at < chosen->n; at += ACLS_A_REQUEST) {
+/* ---- Changes */
+
+static replog_status create(struct import *im, struct kafka_acl_creation *items, size_t n,
+                            replog_error *err) {
+    struct kafka_caller k = import_caller(im, "ACLs");
+    replog_status status = REPLOG_OK;
+    for (size_t at = 0; !status && at < n; at += ACLS_A_REQUEST) {
         const struct kafka_create_acls_request request = {
-            {chosen->items + at, min_u64(chosen->n - at, ACLS_A_REQUEST)}};
-        if (kafka_call_create_acls(&im->k, &request, &(struct kafka_create_acls_reply){0}))
-            return im->k.err.status;
+            {items + at, min_u64(n - at, ACLS_A_REQUEST)}};
+        if (kafka_call_create_acls(&k, &request, &(struct kafka_create_acls_reply){0}))
+            status = error_copy(err, &k.err);
+        else
+            im->n_new_acls += request.creations.n;
     }
-    return REPLOG_OK;
+    kafka_arena_free(&k.arena);
+    return status;
+}
+
+replog_status acls_prepare(struct import *im, const struct chosen_acls *chosen, replog_error *err) {
+    replog_status status = create(im, chosen->items, chosen->n_denies, err);
+    for (size_t at = 0; !status && at < chosen->n_new_users; at += ACLS_A_REQUEST)
+        status = announce(im, chosen->new_users + at,
+                          min_u64(chosen->n_new_users - at, ACLS_A_REQUEST), err);
+    for (size_t i = 0; !status && i < chosen->n_new_users; i++)
+        ask_for_password(im, chosen->new_users[i], "now");
+    return status;
+}
+
+replog_status acls_create(struct import *im, const struct chosen_acls *chosen, replog_error *err) {
+    return create(im, chosen->items, chosen->n, err);
 }
 
 void acls_free(struct chosen_acls *chosen) {
-    rd_kafka_event_destroy(chosen->event);
     free(chosen->items);
+    free(chosen->new_users);
 }

@@ -244,31 +244,3 @@ void connection_close(struct import *im) {
     if (im->source) rd_kafka_destroy(im->source);
     brokers_free(&im->brokers);
 }
-
-replog_status connection_fail(struct import *im, rd_kafka_resp_err_t code, const char *what) {
-    bool is_denied = code >= RD_KAFKA_RESP_ERR_TOPIC_AUTHORIZATION_FAILED &&
-                     code <= RD_KAFKA_RESP_ERR_CLUSTER_AUTHORIZATION_FAILED;
-    bool is_unsupported = code == RD_KAFKA_RESP_ERR__UNSUPPORTED_FEATURE;
-    (void)rd_kafka_poll(im->source, 0);
-    const replog_error cause = code < 0 ? im->source_error : (replog_error){0};
-    im->source_error = (replog_error){0};
-    return error_set(&im->k.err,
-                     is_denied        ? REPLOG_PERMISSION_DENIED
-                     : is_unsupported ? REPLOG_UNIMPLEMENTED
-                     : cause.status   ? cause.status
-                                      : REPLOG_UNAVAILABLE,
-                     "source: %.140s: %s", what,
-                     cause.status ? cause.text : rd_kafka_err2str(code));
-}
-
-rd_kafka_AdminOptions_t *connection_options(struct import *im) {
-    rd_kafka_AdminOptions_t *options = rd_kafka_AdminOptions_new(im->source, RD_KAFKA_ADMIN_OP_ANY);
-    (void)rd_kafka_AdminOptions_set_request_timeout(options, SOURCE_TIMEOUT_MS, NULL, 0);
-    return options;
-}
-
-rd_kafka_resp_err_t connection_await(rd_kafka_queue_t *queue, rd_kafka_event_t **event) {
-    *event = rd_kafka_queue_poll(queue, 2 * SOURCE_TIMEOUT_MS);
-    rd_kafka_queue_destroy(queue);
-    return *event ? rd_kafka_event_error(*event) : RD_KAFKA_RESP_ERR__TIMED_OUT;
-}

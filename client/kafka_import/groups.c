@@ -1,159 +1,195 @@
 #include "client/kafka_import/groups.h"
 
-#include <stdlib.h>
-
-#include "base/array.h"
 #include "base/error.h"
-#include "client/kafka_import/connection.h"
+#include "client/kafka_import/group_list.h"
+#include "kafka/groups/group_record.h"
+#include "kafka/text.h"
 
-/* The names point into the two results of librdkafka. */
-struct groups {
-    struct group {
-        const char *name;
-        bool has_members;
-    } * items;
-    size_t n, capacity;
-    rd_kafka_event_t *listing;
-    const struct rd_kafka_group_list *others;
+#define UNKNOWN_TOPICS                                                                             \
+    "this group has members in Kafka, which does not show their topics: stop them before "         \
+    "'finish', or name it with --without group:NAME"
+
+enum { POSITION_BYTES = 64 }; /* in replog, without its texts */
+
+struct fetch {
+    struct import *im;
+    bool is_last;
+    struct kafka_caller k;
+    struct kafka_list_groups_reply existing; /* in replog */
+    size_t n_groups, n_new, size_bytes;      /* of those with positions */
 };
 
-static replog_status add(struct import *im, struct groups *all, struct group group) {
-    if (!ARRAY_GROW(all->items, all->n, all->capacity))
-        return error_no_memory(&im->k.err, "the groups");
-    all->items[all->n++] = group;
+/* Returns the topic in which a position is imported, or NULL. */
+static struct import_topic *topic_of(const struct import *im, const struct kafka_committed_topic *t,
+                                     const struct kafka_committed_partition *p) {
+    struct import_topic *topic = import_find(im, import_name_of(t->name).text);
+    return topic && topic->stage <= STAGE_BEGUN &&
+                   (uint64_t)p->partition_index < topic->n_partitions
+               ? topic
+               : NULL;
+}
+
+static void report_running(struct fetch *f, const struct source_group *g, const char *side) {
+    if (f->is_last)
+        import_refuse(f->im, "group", g->name.text,
+                      "this group has members in %s: stop them, and wait until their sessions "
+                      "have ended",
+                      side);
+    else
+        import_say(f->im, "running", g->name.text,
+                   "this group has members in %s: stop them before 'finish'", side);
+}
+
+/* ---- In replog */
+
+static int64_t find_offset(const struct kafka_offset_fetch_reply *all, struct slice topic,
+                           int64_t partition) {
+    EACH_ITEM (all->topics, t)
+        if (slice_compare(t->name, topic) == 0)
+            EACH_ITEM (t->partitions, p)
+                if (p->partition_index == partition) return p->committed_offset;
+    return -1;
+}
+
+/* positions_commit moves no group backwards, and cannot move one that has members. */
+static replog_status check_existing(struct fetch *f, const struct source_group *g,
+                                    const struct kafka_offset_fetch_reply *wanted, bool is_running,
+                                    replog_error *err) {
+    const struct kafka_offset_fetch_request request = {.group_id = g->listed->group_id};
+    struct kafka_offset_fetch_reply found;
+    bool is_ahead = false, is_behind = false;
+    if (kafka_call_offset_fetch(&f->k, &request, &found)) return error_copy(err, &f->k.err);
+    EACH_ITEM (wanted->topics, t)
+        EACH_ITEM (t->partitions, p) {
+            if (p->committed_offset < 0 || !topic_of(f->im, t, p)) continue;
+            int64_t offset = find_offset(&found, t->name, p->partition_index);
+            is_ahead |= offset > p->committed_offset;
+            is_behind |= offset < p->committed_offset;
+        }
+    if (is_ahead)
+        import_refuse(f->im, "group", g->name.text,
+                      "it is further on in replog than in Kafka: delete it with 'replog group "
+                      "delete'");
+    else if (is_behind && is_running)
+        report_running(f, g, "replog");
     return REPLOG_OK;
 }
 
-static int compare_groups(const void *a, const void *b) {
-    const struct group *x = a, *y = b;
-    int order = strcmp(x->name, y->name);
-    return order ? order : y->has_members - x->has_members;
-}
-
-/* A broker lists only its own groups, so those of a partition without a leader would be missing. */
-static replog_status check_coordinators(struct import *im) {
-    const struct kafka_metadata_topic *topics = im->metadata.topics.items;
-    for (const struct kafka_metadata_topic *t = topics; t < topics + im->metadata.topics.n; t++)
-        for (size_t i = 0; i < t->partitions.n && slice_is(t->name, "__consumer_offsets"); i++)
-            if (t->partitions.items[i].leader_id < 0)
-                return connection_fail(im, RD_KAFKA_RESP_ERR_COORDINATOR_NOT_AVAILABLE,
-                                       "its groups");
+static replog_status check_target(struct fetch *f, const struct source_group *g,
+                                  const struct kafka_offset_fetch_reply *wanted,
+                                  replog_error *err) {
+    if (!group_is_name(g->listed->group_id))
+        import_refuse(f->im, "group", g->name.text,
+                      "the name of a group in replog has 1 to %d bytes, and no NUL: rename it",
+                      GROUP_MAX_NAME_BYTES);
+    EACH_ITEM (f->existing.groups, e)
+        if (slice_compare(e->group_id, g->listed->group_id) == 0)
+            return check_existing(f, g, wanted, !slice_is(e->group_state, "Empty"), err);
+    f->n_new++;
     return REPLOG_OK;
 }
 
-/* Only the first listing has the state of a group of KIP-848. Only the second one has the groups
- * whose protocol is not that of consumers, such as those of KIP-1071. */
-static replog_status list_groups(struct import *im, struct groups *all) {
-    rd_kafka_AdminOptions_t *options = connection_options(im);
-    rd_kafka_queue_t *queue = rd_kafka_queue_new(im->source);
-    size_t n = 0;
-    rd_kafka_ListConsumerGroups(im->source, options, queue);
-    rd_kafka_AdminOptions_destroy(options);
-    rd_kafka_resp_err_t code = connection_await(queue, &all->listing);
-    const rd_kafka_error_t **errors =
-        code ? NULL : rd_kafka_ListConsumerGroups_result_errors(all->listing, &n);
-    if (n > 0) code = rd_kafka_error_code(errors[0]);
-    if (!code) code = rd_kafka_list_groups(im->source, NULL, &all->others, SOURCE_TIMEOUT_MS);
-    if (code) return connection_fail(im, code, "its groups");
-    const rd_kafka_ConsumerGroupListing_t **listed =
-        rd_kafka_ListConsumerGroups_result_valid(all->listing, &n);
-    replog_status status = REPLOG_OK;
-    for (size_t i = 0; !status && i < n; i++) {
-        rd_kafka_consumer_group_state_t state = rd_kafka_ConsumerGroupListing_state(listed[i]);
-        bool is_running = state != RD_KAFKA_CONSUMER_GROUP_STATE_UNKNOWN &&
-                          state < RD_KAFKA_CONSUMER_GROUP_STATE_DEAD;
-        status = add(im, all,
-                     (struct group){rd_kafka_ConsumerGroupListing_group_id(listed[i]), is_running});
+/* ---- In Kafka */
+
+static replog_status take_positions(struct fetch *f, const struct source_group *g,
+                                    const struct kafka_offset_fetch_reply *reply, bool *has_any,
+                                    replog_error *err) {
+    size_t longest = 0;
+    EACH_ITEM (reply->topics, t)
+        EACH_ITEM (t->partitions, p) {
+            struct import_topic *topic = topic_of(f->im, t, p);
+            if (topic && p->error_code) return import_fail(p->error_code, g->name.text, err);
+            if (!topic || p->committed_offset < 0) continue;
+            const struct position position = {g->listed->group_id, p->metadata,
+                                              (uint64_t)p->partition_index,
+                                              (uint64_t)p->committed_offset};
+            replog_status status = positions_add(&topic->positions, position, err);
+            if (status) return status;
+            longest = max_u64(longest, kafka_text_length(p->metadata));
+            f->size_bytes += POSITION_BYTES + t->name.size_bytes + p->metadata.size_bytes;
+            *has_any = true;
+        }
+    if (longest > GROUPS_MAX_METADATA_LENGTH)
+        import_refuse(f->im, "group", g->name.text,
+                      "the metadata of a position has %zu characters, limit %d: shorten it",
+                      longest, GROUPS_MAX_METADATA_LENGTH);
+    return REPLOG_OK;
+}
+
+static replog_status judge(struct fetch *f, const struct source_group *g, struct group_use use,
+                           const struct kafka_offset_fetch_reply *reply, replog_error *err) {
+    bool has_any = false;
+    replog_status status = take_positions(f, g, reply, &has_any, err);
+    if (status) return status;
+    f->n_groups += has_any;
+    if (use.is_running && (has_any || use.topic)) {
+        report_running(f, g, "Kafka");
+    } else if (use.is_running && !use.is_known && !reply->topics.n) {
+        if (f->is_last)
+            return error_set(err, REPLOG_UNAVAILABLE, "source: %.200s: " UNKNOWN_TOPICS,
+                             g->name.text);
+        import_say(f->im, "running", g->name.text, UNKNOWN_TOPICS);
     }
-    for (int i = 0; !status && i < all->others->group_cnt; i++)
-        status = add(
-            im, all,
-            (struct group){all->others->groups[i].group, all->others->groups[i].member_cnt > 0});
-    if (all->n) qsort(all->items, all->n, sizeof *all->items, compare_groups);
-    return status;
+    return has_any ? check_target(f, g, reply, err) : REPLOG_OK;
 }
 
-static replog_status take_positions(struct import *im, const char *group,
-                                    const rd_kafka_topic_partition_list_t *list, bool *has_any) {
-    for (int i = 0; list && i < list->cnt; i++) {
-        const rd_kafka_topic_partition_t *p = &list->elems[i];
-        struct import_topic *t = import_find(im, p->topic);
-        if (!t || t->stage > STAGE_BEGUN) continue;
-        if (p->err) return connection_fail(im, p->err, group);
-        if (p->offset < 0 || (size_t)p->partition >= t->n_partitions) continue;
-        const struct position position = {slice_of_text(group),
-                                          {p->metadata, p->metadata_size},
-                                          (uint64_t)p->partition,
-                                          (uint64_t)p->offset};
-        if (positions_add(&t->positions, position, &im->k.err)) return im->k.err.status;
-        *has_any = true;
-    }
-    return REPLOG_OK;
-}
-
-/* A group of another type, such as a share group, is not found. An open transaction may still
- * commit positions for an empty group, so Kafka must then refuse the request. */
-static replog_status fetch_group(struct import *im, const struct group *g, bool is_last,
-                                 bool *has_any) {
-    const char *group = g->name;
-    rd_kafka_ListConsumerGroupOffsets_t *asked = rd_kafka_ListConsumerGroupOffsets_new(group, NULL);
-    rd_kafka_AdminOptions_t *options = connection_options(im);
-    rd_kafka_queue_t *queue = rd_kafka_queue_new(im->source);
-    rd_kafka_event_t *event;
-    size_t n = 0;
-    rd_kafka_error_destroy(
-        rd_kafka_AdminOptions_set_require_stable_offsets(options, is_last && !g->has_members));
-    rd_kafka_ListConsumerGroupOffsets(im->source, &asked, 1, options, queue);
-    rd_kafka_resp_err_t code = connection_await(queue, &event);
-    const rd_kafka_group_result_t **found =
-        code ? NULL : rd_kafka_ListConsumerGroupOffsets_result_groups(event, &n);
-    if (!code)
-        code = n == 1 ? rd_kafka_error_code(rd_kafka_group_result_error(found[0]))
-                      : RD_KAFKA_RESP_ERR__PARTIAL;
+/* An open transaction may still commit positions for an empty group, so Kafka must then refuse the
+ * request. */
+static replog_status fetch_positions(struct fetch *f, const struct source_group *g,
+                                     struct group_use use, replog_error *err) {
+    const struct kafka_offset_fetch_request request = {
+        .group_id = g->listed->group_id, .require_stable = f->is_last && !use.is_running};
+    struct kafka_offset_fetch_reply reply;
+    struct broker_answer answer = {0};
     replog_status status =
-        code == RD_KAFKA_RESP_ERR_GROUP_ID_NOT_FOUND ? REPLOG_OK
-        : code                                       ? connection_fail(im, code, group)
-               : take_positions(im, group, rd_kafka_group_result_partitions(found[0]), has_any);
-    rd_kafka_event_destroy(event);
-    rd_kafka_AdminOptions_destroy(options);
-    rd_kafka_ListConsumerGroupOffsets_destroy(asked);
+        brokers_call(&f->im->brokers, g->coordinator, OFFSET_FETCH, &request, &answer, &reply, err);
+    if (!status && reply.error_code == KAFKA_GROUP_AUTHORIZATION_FAILED)
+        import_refuse(f->im, "group", g->name.text,
+                      "Kafka hides its positions: give Kafka's user DESCRIBE for it");
+    else if (!status)
+        status = reply.error_code ? import_fail(reply.error_code, g->name.text, err)
+                                  : judge(f, g, use, &reply, err);
+    broker_answer_free(&answer);
     return status;
 }
 
-replog_status groups_fetch(struct import *im, bool is_last, size_t *n_groups) {
-    struct groups all = {0};
-    replog_status status = check_coordinators(im);
-    if (!status) status = list_groups(im, &all);
+static replog_status visit_group(void *user, const struct source_group *g, replog_error *err) {
+    struct fetch *f = user;
+    struct group_use use;
+    if (import_check_signal(err)) return REPLOG_CANCELLED;
+    if (import_omits(f->im, "group", g->name.text)) {
+        import_refuse(f->im, "group", g->name.text, "this group stays in Kafka");
+        return REPLOG_OK;
+    }
+    replog_status status = group_list_describe(f->im, g, &use, err);
+    if (status || !use.is_foreign) return status ? status : fetch_positions(f, g, use, err);
+    if (use.topic || !use.is_known)
+        import_refuse(f->im, "group", g->name.text,
+                      "replog has no groups of the type %s, so its position in %s cannot move",
+                      import_name_of(g->listed->group_type).text,
+                      use.topic ? use.topic->name : "any of these topics");
+    return REPLOG_OK;
+}
+
+replog_status groups_fetch(struct import *im, bool is_last, size_t *n_groups, replog_error *err) {
+    struct fetch f = {im, is_last, .k = import_caller(im, "groups")};
     EACH_TOPIC (im, t) {
         positions_free(&t->positions);
         t->positions = (struct positions){0};
     }
     *n_groups = 0;
-    for (size_t i = 0; !status && i < all.n; i++) {
-        const struct group *g = &all.items[i];
-        bool has_any = false;
-        if (i > 0 && strcmp(g[-1].name, g->name) == 0) continue;
-        status = fetch_group(im, g, is_last, &has_any);
-        *n_groups += has_any;
-        if (has_any && g->has_members)
-            import_say(im, is_last ? "refused" : "running", g->name,
-                       "this group has members in Kafka: stop them before 'finish'");
-    }
-    if (all.others) rd_kafka_group_list_destroy(all.others);
-    rd_kafka_event_destroy(all.listing);
-    free(all.items);
+    if (import_is_over(im)) return REPLOG_OK;
+    replog_status status =
+        kafka_call_list_groups(&f.k, &(struct kafka_list_groups_request){0}, &f.existing)
+            ? error_copy(err, &f.k.err)
+            : group_list_each(im, visit_group, &f, err);
+    if (!status &&
+        (f.existing.groups.n + f.n_new > GROUPS_MAX || f.size_bytes > GROUPS_OFFSETS_BYTES))
+        import_say(im, "refused", "groups",
+                   "replog would have %zu groups with %zu bytes of new positions, limits %d and "
+                   "%d: delete unused ones, or name them with --without group:NAME",
+                   f.existing.groups.n + f.n_new, f.size_bytes, GROUPS_MAX, GROUPS_OFFSETS_BYTES);
+    *n_groups = f.n_groups;
+    kafka_arena_free(&f.k.arena);
     return status;
-}
-
-void groups_explain(struct import *im, size_t n_groups) {
-    if (im->acls == ACLS_NONE)
-        import_say(
-            im, "differs", "groups",
-            "Kafka hides those that its user may not describe: %zu have positions in these topics",
-            n_groups);
-    if (n_groups && rd_kafka_version() < MENDED_LIBRDKAFKA)
-        import_say(
-            im, "differs", "groups",
-            "librdkafka %s does not see positions in an open transaction: wait until those have ended, or use 2.6.1 or later",
-            rd_kafka_version_str());
 }

@@ -5,10 +5,8 @@
 #include "client/kafka_import/import.h"
 
 /* Replaces the positions of all topics that are not finished, and counts the groups that have some.
- * Reports each of these groups that has members; with is_last, as a problem. Fails with
- * im->k.err. */
-replog_status groups_fetch(struct import *im, bool is_last, size_t *n_groups);
-/* Reports which positions this import could miss. */
-void groups_explain(struct import *im, size_t n_groups);
+ * Refuses each group that replog cannot take. Reports each of these groups that has members on
+ * either side; with is_last, as a problem. Skips the groups that --without names. */
+replog_status groups_fetch(struct import *im, bool is_last, size_t *n_groups, replog_error *err);
 
 #endif

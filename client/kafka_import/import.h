@@ -13,6 +13,7 @@
 #include "client/cli/topics/positions.h"
 #include "client/cli/topics/topic.h"
 #include "client/kafka_import/net/brokers.h"
+#include "client/kafka_import/selection.h"
 #include "replog/records.h"
 #include "server/kafka/patterns/pattern.h"
 
@@ -59,21 +60,41 @@ struct import_topic {
     struct import_partition *partitions;
     size_t n_partitions;
     struct settings settings; /* the values in effect; `own` has those that the topic overrides */
+    uint64_t source_tombstone_ms; /* Kafka's delete.retention.ms, whatever --config gives */
     uint64_t mark_id;
     uint64_t saved_hash; /* of its state in IMPORT_LOG */
     struct positions positions;
 };
+
+/* One --config. */
+struct override {
+    struct slice topic; /* null: all topics */
+    enum setting setting;
+    struct setting_text value;
+};
+
+/* When the checks run: in `plan`, before `run` copies a topic, and twice in `finish`. */
+enum moment { AT_PLAN, AT_RUN, BEFORE_COPY, BEFORE_RELEASE };
 
 enum acl_choice { ACLS_NARROW, ACLS_ALL, ACLS_NONE };
 struct import {
     /* The options */
     struct cli cli;
     const char *from, *servers;
-    struct pattern *pattern; /* NULL: all topics whose names do not begin with "__" */
-    struct topic_cmd overrides;
+    struct pattern *pattern;    /* NULL: all topics whose names do not begin with "__" */
+    struct selection selection; /* of the pattern, or of ".*" */
+    struct {
+        struct override *items;
+        size_t n, capacity;
+    } overrides;
+    struct {
+        const char **items; /* the values of --without */
+        size_t n, capacity;
+    } omissions;
     enum acl_choice acls;
     uint64_t still_ms;
-    bool explains; /* reports what will differ, too */
+    bool explains; /* reports the settings that will differ, too */
+    bool lists;    /* the present checks also report findings that are no refusals */
 
     struct brokers brokers;
     rd_kafka_t *source;                   /* see connection.h */
@@ -83,7 +104,6 @@ struct import {
     struct broker_answer metadata_memory;
     uint64_t surveyed_ms; /* since 1970, before the partitions got their `end` */
     struct catalog catalog;
-    struct kafka_caller k; /* its client is cli.client, and its err that of the import */
     uint64_t session;
     struct window window;
 
@@ -92,6 +112,7 @@ struct import {
     size_t n_topics, n_partitions;
     size_t turn; /* the partition with which the next limited read begins */
     size_t n_problems;
+    size_t n_new_acls;
     uint64_t n_copied, n_compared, copied_bytes; /* by this process */
 };
 
@@ -109,25 +130,54 @@ static inline struct log_name partition_log(const struct import_partition *p) {
 #define EACH_PARTITION(owner, p)                                                                   \
     for (struct import_partition *p = (owner)->partitions;                                         \
          p < (owner)->partitions + (owner)->n_partitions; p++)
+/* Visits the `n` `items` of an array. */
+#define EACH_ITEM(array, item)                                                                     \
+    for (__typeof__(*(array).items) *item = (array).items;                                         \
+         item && item < (array).items + (array).n; item++)
+
+/* A name from Kafka as a string. It has \0 in the place of a NUL, and may be cut. */
+struct import_name {
+    char text[512];
+};
+struct import_name import_name_of(struct slice name);
 
 /* Returns the selected topic with that name, or NULL. */
 struct import_topic *import_find(const struct import *im, const char *name);
+/* Returns true for the topics in which Kafka keeps its groups and transactions. */
+bool import_is_internal(const char *name);
+/* Returns false if a topic stays in Kafka, whether or not it matches the pattern. */
+bool import_may_select(const struct import *im, const char *name);
 bool import_selects(const struct import *im, const char *name);
+/* Returns true if all topics are finished or refused. */
+bool import_is_over(const struct import *im);
+/* Returns true if --without has KIND:NAME, or just KIND if the name is NULL. For topics and groups,
+ * it may also have a prefix of the name, followed by '*'. */
+bool import_omits(const struct import *im, const char *kind, const char *name);
 /* Frees the topics and their partitions. */
 void import_forget(struct import *im);
 
 /* Prints one finding, as a line or a JSON object. The kind "refused" counts as a problem. */
 void import_say(struct import *im, const char *kind, const char *subject, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
+/* Refuses something that cannot move, and names the --without that accepts this. If that was given,
+ * only reports it as omitted. */
+void import_refuse(struct import *im, const char *kind, const char *name, const char *format, ...)
+    __attribute__((format(printf, 4, 5)));
 /* Reports a problem of a partition, and leaves that partition alone from then on. */
 void import_stop(struct import *im, struct import_partition *p, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 /* Returns CANCELLED after a signal. */
 replog_status import_check_signal(replog_error *err);
+/* Fails for an error code in Kafka's reply about `what`: with PERMISSION_DENIED, or else with
+ * UNAVAILABLE. */
+replog_status import_fail(int64_t code, const char *what, replog_error *err);
+/* Returns a caller for requests to replog about `what`. The caller frees its arena. */
+static inline struct kafka_caller import_caller(const struct import *im, const char *what) {
+    return kafka_caller_of(&im->cli, "target", what);
+}
 
-/* Runs one of the commands, and fails with im->k.err. */
-replog_status plan_print(struct import *im);
-replog_status run_follow(struct import *im);
-replog_status run_finish(struct import *im);
+/* The commands. In the functions of this program, `err` must not be NULL. */
+typedef replog_status import_command(struct import *im, replog_error *err);
+import_command plan_print, run_follow, run_finish;
 
 #endif

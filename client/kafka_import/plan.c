@@ -3,11 +3,10 @@
 #include <stdlib.h>
 
 #include "base/error.h"
-#include "client/kafka_import/acls.h"
-#include "client/kafka_import/groups.h"
+#include "client/kafka_import/checks.h"
 #include "client/kafka_import/run.h"
 #include "client/kafka_import/source.h"
-#include "client/kafka_import/unread.h"
+#include "client/kafka_import/topic_settings.h"
 #include "client/lib/calls/batch.h"
 
 /* The largest partition of each topic is sampled at a few places. */
@@ -37,7 +36,7 @@ static uint64_t place_of(const struct import_partition *p, unsigned place) {
 }
 
 /* Sets the estimated size of the largest partition of each topic. */
-static replog_status measure(struct import *im, double *sizes) {
+static replog_status measure(struct import *im, double *sizes, replog_error *err) {
     for (unsigned place = 0; place < PLACES; place++) {
         EACH_TOPIC (im, t) {
             struct import_partition *p = find_largest(t);
@@ -45,10 +44,9 @@ static replog_status measure(struct import *im, double *sizes) {
             p->to = t->stage <= STAGE_BEGUN ? place_of(p, place + 1) : 0;
             p->tally = 0;
         }
-        if (source_read(
-                im, (struct source_reading){im->partitions, im->n_partitions, take_sample, im, 0},
-                &im->k.err))
-            return im->k.err.status;
+        replog_status status = source_read(
+            im, (struct source_reading){im->partitions, im->n_partitions, take_sample, im, 0}, err);
+        if (status) return status;
         EACH_TOPIC (im, t) {
             const struct import_partition *p = find_largest(t);
             uint64_t span = place_of(p, place + 1) - place_of(p, place),
@@ -63,19 +61,32 @@ static replog_status measure(struct import *im, double *sizes) {
     return REPLOG_OK;
 }
 
-static replog_status print_space(struct import *im) {
+/* Takes the size of the copy as far as it exists, and otherwise that of the samples. */
+static double estimate(const struct import *im, const struct import_partition *p,
+                       double offset_bytes) {
+    const struct listed_log *log = catalog_log(&im->catalog, slice_of_text(partition_log(p).text));
+    if (!log || p->next <= p->low || p->next > p->end)
+        return offset_bytes * (double)(p->end - p->low);
+    return (double)log->info.bytes + offset_bytes * (double)(p->end - p->next);
+}
+
+static replog_status print_space(struct import *im, replog_error *err) {
     double *sizes = calloc(im->n_topics, sizeof *sizes), all = 0;
     char text[QUANTITY_BYTES];
-    replog_status status = sizes ? measure(im, sizes) : error_no_memory(&im->k.err, "the topics");
+    replog_status status = sizes ? measure(im, sizes, err) : error_no_memory(err, "the topics");
     EACH_TOPIC (im, t) {
         const struct import_partition *largest = find_largest(t);
         uint64_t n = 0;
         if (t->stage == STAGE_FINISHED)
             import_say(im, "finished", t->name, "it was imported before");
         if (status || !sizes || t->stage > STAGE_BEGUN) continue;
-        EACH_PARTITION (t, p) n += p->end - p->low;
-        double size =
-            n ? sizes[t - im->topics] * (double)n / (double)(largest->end - largest->low) : 0;
+        double size = 0, span = (double)max_u64(largest->end - largest->low, 1);
+        EACH_PARTITION (t, p) {
+            double part = estimate(im, p, sizes[t - im->topics] / span);
+            topic_settings_check_size(im, p, (uint64_t)part, true);
+            n += p->end - p->low;
+            size += part;
+        }
         import_say(im, "topic", t->name,
                    "%zu partitions, %" PRIu64
                    " offsets, %s, cleanup.policy=%s, %zu positions of groups",
@@ -93,17 +104,28 @@ static replog_status print_space(struct import *im) {
     return status;
 }
 
-replog_status plan_print(struct import *im) {
-    struct chosen_acls acls = {0};
-    size_t n_groups = 0;
+/* A busy partition always has some transaction open, but its last stable offset moves. */
+static replog_status report_transactions(struct import *im, replog_error *err) {
+    EACH_PARTITION (im, p) p->tally = p->high > p->end ? p->end : UINT64_MAX;
+    replog_status status = source_survey(im, false, err);
+    EACH_PARTITION (im, p)
+        if (!status && p->topic->stage <= STAGE_BEGUN && p->tally == p->end)
+            import_say(im, "running", p->topic->name,
+                       "partition %d has an open transaction in Kafka, from offset %" PRIu64
+                       " on: it must end before 'finish'",
+                       p->index, p->end);
+    return status;
+}
+
+replog_status plan_print(struct import *im, replog_error *err) {
+    struct checks checks = {0};
     im->explains = true;
-    bool has_failed = run_load(im) || groups_fetch(im, false, &n_groups) ||
-                      unread_check(im, &im->k.err) || acls_choose(im, &acls, true) ||
-                      print_space(im);
-    acls_free(&acls);
-    if (has_failed) return im->k.err.status;
-    groups_explain(im, n_groups);
-    if (!im->n_problems) return REPLOG_OK;
-    return error_set(&im->k.err, REPLOG_FAILED_PRECONDITION,
+    replog_status status = run_load(im, err);
+    if (!status) status = checks_run(im, AT_PLAN, &checks, err);
+    if (!status) status = print_space(im, err);
+    if (!status) status = report_transactions(im, err);
+    checks_free(&checks);
+    if (status || !im->n_problems) return status;
+    return error_set(err, REPLOG_FAILED_PRECONDITION,
                      "'finish' would fail for the lines with 'refused'");
 }

@@ -8,14 +8,12 @@
 #include "base/error.h"
 #include "base/hash.h"
 #include "base/json.h"
-#include "client/kafka_import/acls.h"
+#include "client/kafka_import/checks.h"
 #include "client/kafka_import/compare.h"
-#include "client/kafka_import/groups.h"
 #include "client/kafka_import/source.h"
 #include "client/kafka_import/target.h"
 #include "client/kafka_import/topic_settings.h"
 #include "client/kafka_import/transfer.h"
-#include "client/kafka_import/unread.h"
 
 enum { PAUSE_MS = 1000, STEP_MS = 50, REPORT_MS = 10000, LIST_MS = 30000, PATIENCE_MS = 300000 };
 
@@ -23,14 +21,16 @@ static bool has_late_records(const struct import_partition *p) {
     return p->topic->stage == STAGE_FINISHED && p->high > p->receipt.end;
 }
 
-replog_status run_load(struct import *im) {
+replog_status run_load(struct import *im, replog_error *err) {
     import_forget(im);
-    if (source_list(im, &im->k.err) || topic_settings_fetch(im) || target_inspect(im, &im->k.err) ||
-        source_survey(im, true, &im->k.err))
-        return im->k.err.status;
+    replog_status status = source_list(im, err);
+    if (!status) status = topic_settings_fetch(im, err);
+    if (!status) status = target_inspect(im, err);
+    if (!status) status = source_survey(im, true, err);
+    if (status) return status;
     if (im->n_topics == 0)
         return error_set(
-            &im->k.err, REPLOG_NOT_FOUND,
+            err, REPLOG_NOT_FOUND,
             "Kafka shows no such topic: check --topics, which must match a whole name, "
             "and the rights of Kafka's user");
     EACH_PARTITION (im, p)
@@ -42,9 +42,9 @@ replog_status run_load(struct import *im) {
     return REPLOG_OK;
 }
 
-static replog_status pause_until(struct import *im, uint64_t until_ms) {
+static replog_status pause_until(uint64_t until_ms, replog_error *err) {
     while (clock_mono_ms() < until_ms && !cli_interrupted()) thread_sleep_ms(STEP_MS);
-    return import_check_signal(&im->k.err);
+    return import_check_signal(err);
 }
 
 /* ---- Rounds */
@@ -72,67 +72,85 @@ static void report(struct import *im) {
     (void)cli_flush();
 }
 
-static replog_status run_round(struct import *im) {
-    return target_check_claim(im, &im->k.err) || target_align(im, &im->k.err) ||
-                   transfer_round(im, &im->k.err) || compare_round(im, &im->k.err) ||
-                   target_save(im, &im->k.err)
-               ? im->k.err.status
-               : REPLOG_OK;
+static replog_status run_round(struct import *im, replog_error *err) {
+    replog_status status = target_check_claim(im, err);
+    if (!status) status = target_align(im, err);
+    if (!status) status = transfer_round(im, err);
+    if (!status) status = compare_round(im, err);
+    return status ? status : target_save(im, err);
 }
 
 /* Repeats a command after an outage of either side, once both have answered. A patience of 0 has no
  * limit. */
-static replog_status persist(struct import *im, replog_status (*command)(struct import *im),
-                             uint64_t patience_ms) {
+static replog_status persist(struct import *im, import_command *command, uint64_t patience_ms,
+                             replog_error *err) {
     replog_error last = {0};
     uint64_t failed_ms = 0, n_done = 0;
-    if (target_claim(im, &im->k.err)) return im->k.err.status;
-    for (replog_status status = run_load(im); !status || failed_ms;) {
-        if (!status && !(status = command(im))) return REPLOG_OK;
+    replog_status status = target_claim(im, err);
+    if (!status) status = run_load(im, err);
+    while (!status || failed_ms) {
+        if (!status && !(status = command(im, err))) return REPLOG_OK;
         if (!failed_ms || im->n_copied + im->n_compared > n_done) failed_ms = clock_mono_ms();
         n_done = im->n_copied + im->n_compared;
         /* For librdkafka, a broker that ends during a login has refused it. */
         bool passes = status == REPLOG_UNAVAILABLE || status == REPLOG_DEADLINE_EXCEEDED ||
                       status == REPLOG_RESOURCE_EXHAUSTED || status == REPLOG_UNAUTHENTICATED;
         if (!passes || (patience_ms && clock_mono_ms() > failed_ms + patience_ms)) break;
-        if (strcmp(last.text, im->k.err.text) != 0)
-            import_say(im, "waiting", "to try again", "%s", im->k.err.text);
-        last = im->k.err;
+        if (strcmp(last.text, err->text) != 0)
+            import_say(im, "waiting", "to try again", "%s", err->text);
+        last = *err;
         im->explains = false;
-        if (pause_until(im, clock_mono_ms() + PAUSE_MS) || target_await(im, 0, &im->k.err)) break;
-        status = run_load(im);
+        status = pause_until(clock_mono_ms() + PAUSE_MS, err);
+        if (!status) status = target_await(im, 0, err);
+        if (status) break;
+        status = run_load(im, err);
     }
-    return im->k.err.status;
+    return status;
 }
 
 /* ---- run */
 
-static replog_status follow(struct import *im) {
+static replog_status protect(struct import *im, replog_error *err) {
+    struct checks checks = {0};
+    replog_status status = checks_run(im, AT_RUN, &checks, err);
+    if (!status) status = acls_prepare(im, &checks.acls, err);
+    checks_free(&checks);
+    return status;
+}
+
+/* Finds the new ends in Kafka, and on request its new topics and partitions. */
+static replog_status look_again(struct import *im, bool lists, replog_error *err) {
+    bool has_changed = false;
+    replog_status status = lists ? source_check_list(im, &has_changed, err) : REPLOG_OK;
+    if (status || !has_changed) return status ? status : source_survey(im, false, err);
+    status = run_load(im, err);
+    return status ? status : protect(im, err);
+}
+
+static replog_status follow(struct import *im, replog_error *err) {
     uint64_t list_ms = clock_mono_ms() + LIST_MS, report_ms = 0, reported = UINT64_MAX;
-    for (bool has_changed = false;; has_changed = false) {
+    replog_status status = protect(im, err);
+    while (!status) {
         uint64_t began_ms = clock_mono_ms(), lag;
-        if (run_round(im)) return im->k.err.status;
+        if ((status = run_round(im, err))) break;
         uint64_t done = im->n_copied + im->n_problems - (lag = count_lag(im));
         if (done != reported && (lag || began_ms >= report_ms)) {
             report(im);
             reported = done;
             report_ms = lag ? 0 : began_ms + REPORT_MS;
         }
-        if (pause_until(im, lag ? 0 : began_ms + PAUSE_MS)) return REPLOG_CANCELLED;
-        if (began_ms >= list_ms) {
-            if (source_check_list(im, &has_changed, &im->k.err)) return im->k.err.status;
-            list_ms = began_ms + LIST_MS;
-        }
-        if (has_changed ? run_load(im) : source_survey(im, false, &im->k.err))
-            return im->k.err.status;
+        status = pause_until(lag ? 0 : began_ms + PAUSE_MS, err);
+        if (!status) status = look_again(im, began_ms >= list_ms, err);
+        if (began_ms >= list_ms) list_ms = began_ms + LIST_MS;
     }
+    return status;
 }
 
-replog_status run_follow(struct import *im) {
-    replog_status status = persist(im, follow, 0);
+replog_status run_follow(struct import *im, replog_error *err) {
+    replog_status status = persist(im, follow, 0, err);
     if (status != REPLOG_CANCELLED) return status;
     if (!im->n_problems) return REPLOG_OK;
-    return error_set(&im->k.err, REPLOG_FAILED_PRECONDITION,
+    return error_set(err, REPLOG_FAILED_PRECONDITION,
                      "the lines with 'refused' name what was not copied");
 }
 
@@ -143,9 +161,8 @@ struct rest {
     uint64_t high, positions;
 };
 
-/* Needs a survey with the high watermarks. */
-static replog_status observe(struct import *im, struct rest *rests, size_t *n_groups) {
-    if (groups_fetch(im, true, n_groups) || unread_check(im, &im->k.err)) return im->k.err.status;
+/* Needs a survey with the high watermarks, and the positions. */
+static void observe(struct import *im, struct rest *rests) {
     EACH_PARTITION (im, p) {
         rests[p - im->partitions].high = p->high;
         if (p->topic->stage <= STAGE_BEGUN && p->high > p->end)
@@ -156,11 +173,9 @@ static replog_status observe(struct import *im, struct rest *rests, size_t *n_gr
                 p->end);
     }
     EACH_TOPIC (im, t)
-        for (const struct position *item = t->positions.items;
-             item && item < t->positions.items + t->positions.n; item++)
+        EACH_ITEM (t->positions, item)
             rests[t->partitions + item->partition - im->partitions].positions +=
                 hash128(item->group.data, item->group.size_bytes, item->offset).low;
-    return REPLOG_OK;
 }
 
 /* Checks the logs themselves, so that the proof does not rest on this program's own counts. */
@@ -181,56 +196,79 @@ static void check_partition(struct import *im, struct import_partition *p, struc
                     " alone: a program "
                     "changes it. To go on, " IMPORT_AGAIN,
                     p->low, p->high);
+    else
+        topic_settings_check_size(im, p, log->info.bytes, false);
 }
 
-static replog_status prove(struct import *im, struct rest *rests, size_t *n_groups) {
+static replog_status fail_if_refused(const struct import *im, replog_error *err) {
+    if (!im->n_problems) return REPLOG_OK;
+    return error_set(
+        err, REPLOG_FAILED_PRECONDITION,
+        "no topic was released: mend what the lines with 'refused' name, and repeat the command");
+}
+
+/* Returns once Kafka has had its time to change since `rests`. */
+static replog_status copy_rest(struct import *im, struct rest *rests, replog_error *err) {
+    struct checks checks = {0};
+    replog_status status = checks_run(im, BEFORE_COPY, &checks, err);
+    if (!status) observe(im, rests);
+    if (!status) status = fail_if_refused(im, err);
+    if (!status) status = acls_prepare(im, &checks.acls, err);
+    checks_free(&checks);
+    const uint64_t still_ms = clock_mono_ms() + im->still_ms;
+    while (!status && !(status = run_round(im, err))) {
+        report(im);
+        if (!count_lag(im)) break;
+    }
+    if (!status) status = fail_if_refused(im, err);
+    return status ? status : pause_until(still_ms, err);
+}
+
+static replog_status prove(struct import *im, struct rest *rests, struct checks *checks,
+                           replog_error *err) {
     struct rest *later = rests + im->n_partitions;
     bool has_changed = false;
-    if (observe(im, rests, n_groups)) return im->k.err.status;
-    if (im->n_problems) return REPLOG_OK;
-    uint64_t still_ms = clock_mono_ms() + im->still_ms;
-    do {
-        if (run_round(im)) return im->k.err.status;
-        report(im);
-    } while (count_lag(im));
-    if (im->n_problems) return REPLOG_OK;
-    if (pause_until(im, still_ms) || source_check_list(im, &has_changed, &im->k.err))
-        return im->k.err.status;
-    if (has_changed)
-        return error_set(&im->k.err, REPLOG_UNAVAILABLE,
-                         "Kafka has other topics or partitions now");
-    if (source_survey(im, true, &im->k.err) || target_check_claim(im, &im->k.err) ||
-        target_align(im, &im->k.err) || observe(im, later, n_groups) || target_list(im, &im->k.err))
-        return im->k.err.status;
+    replog_status status = source_check_list(im, &has_changed, err);
+    if (!status && has_changed)
+        return error_set(err, REPLOG_UNAVAILABLE, "Kafka has other topics or partitions now");
+    if (!status) status = source_survey(im, true, err);
+    if (!status) status = target_check_claim(im, err);
+    if (!status) status = target_align(im, err);
+    if (!status) status = target_list(im, err);
+    if (!status) status = checks_run(im, BEFORE_RELEASE, checks, err);
+    if (status) return status;
+    observe(im, later);
     EACH_PARTITION (im, p)
         if (partition_is_open(p))
             check_partition(im, p, rests[p - im->partitions], later[p - im->partitions]);
-    EACH_TOPIC (im, t)
-        if (t->stage == STAGE_BEGUN) topic_settings_check_size(im, t);
-    return REPLOG_OK;
+    return fail_if_refused(im, err);
 }
 
-static replog_status hand_over(struct import *im, const struct chosen_acls *acls) {
-    EACH_TOPIC (im, t) {
-        if (t->stage != STAGE_BEGUN) continue;
-        if (import_check_signal(&im->k.err) ||
-            positions_commit(&t->positions, im->k.client, im->k.timeout_ms, t->name, &im->k.err))
-            return im->k.err.status;
-        if (t->positions.n_ahead)
-            return error_set(
-                &im->k.err, REPLOG_FAILED_PRECONDITION,
-                "topic %s: a group is further on in replog than in Kafka: delete it with "
-                "'replog group delete', and repeat the command",
-                t->name);
-    }
-    EACH_TOPIC (im, t)
-        if (t->stage == STAGE_BEGUN &&
-            (import_check_signal(&im->k.err) || topic_settings_apply(im, t)))
-            return im->k.err.status;
-    return acls_create(im, acls) ? im->k.err.status : target_release(im, &im->k.err);
+static replog_status commit_positions(struct import *im, struct import_topic *t,
+                                      replog_error *err) {
+    replog_status status =
+        positions_commit(&t->positions, im->cli.client, im->cli.timeout_ms, t->name, err);
+    if (status || !t->positions.n_ahead) return status;
+    return error_set(err, REPLOG_FAILED_PRECONDITION,
+                     "topic %s: a group is further on in replog than in Kafka: delete it with "
+                     "'replog group delete', and repeat the command",
+                     t->name);
 }
 
-static void print_proof(struct import *im, size_t n_groups, size_t n_acls) {
+static replog_status hand_over(struct import *im, const struct chosen_acls *acls,
+                               replog_error *err) {
+    replog_status status = REPLOG_OK;
+    EACH_TOPIC (im, t)
+        if (!status && t->stage == STAGE_BEGUN && !(status = import_check_signal(err)))
+            status = commit_positions(im, t, err);
+    EACH_TOPIC (im, t)
+        if (!status && t->stage == STAGE_BEGUN && !(status = import_check_signal(err)))
+            status = topic_settings_apply(im, t, err);
+    if (!status) status = acls_create(im, acls, err);
+    return status ? status : target_release(im, err);
+}
+
+static void print_proof(struct import *im, size_t n_groups) {
     size_t n_proved = 0;
     EACH_TOPIC (im, t) {
         uint64_t n = 0;
@@ -259,35 +297,29 @@ static void print_proof(struct import *im, size_t n_groups, size_t n_acls) {
                "offsets, keys, values, headers and times, and Kafka stood still for %" PRIu64
                " s. Start the programs "
                "with replog's address",
-               n_proved, n_groups, n_acls, im->still_ms / 1000);
+               n_proved, n_groups, im->n_new_acls, im->still_ms / 1000);
 }
 
-static replog_status finish(struct import *im) {
+static replog_status finish(struct import *im, replog_error *err) {
     struct rest *rests = calloc(2 * im->n_partitions, sizeof *rests);
-    struct chosen_acls acls = {0};
-    size_t n_groups = 0;
-    if (!rests) return error_no_memory(&im->k.err, "the partitions");
-    replog_status status = prove(im, rests, &n_groups);
-    if (!status && !im->n_problems) status = acls_choose(im, &acls, false);
-    if (!status && im->n_problems)
-        status = error_set(
-            &im->k.err, REPLOG_FAILED_PRECONDITION,
-            "no topic was released: mend what the lines with 'refused' name, and repeat the command");
-    if (!status) status = hand_over(im, &acls);
-    if (!status) groups_explain(im, n_groups);
-    if (!status) print_proof(im, n_groups, acls.n);
+    struct checks checks = {0};
+    if (!rests) return error_no_memory(err, "the partitions");
+    replog_status status = copy_rest(im, rests, err);
+    if (!status) status = prove(im, rests, &checks, err);
+    if (!status) status = hand_over(im, &checks.acls, err);
+    if (!status) print_proof(im, checks.n_groups);
     EACH_PARTITION (im, p)
         if (!status && has_late_records(p))
-            status = error_set(&im->k.err, REPLOG_FAILED_PRECONDITION,
+            status = error_set(err, REPLOG_FAILED_PRECONDITION,
                                "all topics are released, but replog lacks records that reached "
                                "Kafka later: see the lines with 'differs', stop their producers, "
                                "and copy those records yourself");
-    acls_free(&acls);
+    checks_free(&checks);
     free(rests);
     return status;
 }
 
-replog_status run_finish(struct import *im) {
+replog_status run_finish(struct import *im, replog_error *err) {
     im->explains = true;
-    return persist(im, finish, PATIENCE_MS);
+    return persist(im, finish, PATIENCE_MS, err);
 }

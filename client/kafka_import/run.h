@@ -5,7 +5,7 @@
 #include "client/kafka_import/import.h"
 
 /* Finds the topics, their settings and their offsets on both sides again, and reports those that
- * cannot be imported. Changes nothing. Fails with im->k.err. */
-replog_status run_load(struct import *im);
+ * cannot be imported. Changes nothing. */
+replog_status run_load(struct import *im, replog_error *err);
 
 #endif

@@ -193,18 +193,11 @@ static replog_status take_record(void *user, struct import_partition *p,
     return REPLOG_OK;
 }
 
-/* Returns for how long Kafka keeps a tombstone, or 0 if --config has replaced that value. */
-static uint64_t tombstone_ms(const struct import *im, const struct import_partition *p) {
-    for (size_t i = 0; i < im->overrides.n_edits; i++)
-        if (settings_find(im->overrides.edits[i].name) == SETTING_TOMBSTONE_MS) return 0;
-    return (uint64_t)p->topic->settings.values[SETTING_TOMBSTONE_MS];
-}
-
 /* A copy that was too slow may have missed a tombstone. That concerns all records after the saved
  * end, also those of an interrupted round. */
 static void note_time(const struct import *im, struct import_partition *p) {
     if (p->next > p->receipt.end && partition_compacts(p) &&
-        clock_wall_us() / 1000 - p->receipt.reached_ms >= tombstone_ms(im, p))
+        clock_wall_us() / 1000 - p->receipt.reached_ms >= p->topic->source_tombstone_ms)
         p->receipt.needs_keys = 1;
     if (p->next == p->end) p->receipt.reached_ms = im->surveyed_ms;
 }

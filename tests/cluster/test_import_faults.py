@@ -250,10 +250,8 @@ def test_outages_and_a_full_disk_only_pause_run(t):
 
 
 def test_finish_waits_for_positions_in_an_open_transaction(t):
-    """librdkafka 2.0.2 does not notice these."""
     old = source_of(t, "kafka")
     imp = Import(t, old, kafka_cluster(t))
-    imp.env = moving.with_new_librdkafka()
     old.write(old.create("a"), numbered(10), enable_idempotence=True)
     commit(old, "g", "a", 3)
     producer = old.producer(transactional_id="t", transaction_timeout_ms=600000)

@@ -11,7 +11,6 @@ from harness import check, equal, free_port, wait
 from importing import Broker, Import, commit, findings, source_of
 from kafka_clusters import LOGINS, bootstrap, kafka_cluster
 from kafka_wire import numbered
-from moving import with_new_librdkafka
 from user_sites import PASSWORD, Site
 
 
@@ -114,14 +113,15 @@ DENIES = ("ann read topic orders*", "ann read topic orders-future --deny", "ann 
 
 def test_no_allow_is_copied_without_its_deny(t):
     _, imp = begin(t, *DENIES, "ann read topic other --deny")
-    check_choice(imp, ["ALLOW User:ann WRITE on TOPIC orders",
-                       "DENY User:dan READ on GROUP public"], {
-        "ALLOW User:ann READ on TOPIC orders*": "a DENY", "ALLOW User:cat READ on TOPIC *": "every",
-        "DENY User:ann READ on TOPIC orders-future": "orders-future",
-        "ALLOW User:bob ALL on TOPIC orders-eu": "a DENY",
-        "DENY User:cat READ on TOPIC other": "other",
-        "DENY User:* DELETE on TOPIC orders-eu": "all callers",
-        "ALLOW User:* READ on GROUP public": "all callers"})
+    omitted = ["DENY User:ann READ on TOPIC orders-future", "DENY User:* DELETE on TOPIC orders-eu"]
+    limited = ["ALLOW User:ann READ on TOPIC orders*", "ALLOW User:bob ALL on TOPIC orders-eu"]
+    plan = imp.call("plan", *(f"--without=acl:{deny}" for deny in omitted)).ok()
+    for allow_acl in limited:
+        check("a DENY" in findings(plan, "withheld")[allow_acl], f"the reason for {allow_acl}")
+    check_choice(imp, [*omitted, *limited, "ALLOW User:ann WRITE on TOPIC orders",
+                       "DENY User:cat READ on TOPIC other", "DENY User:dan READ on GROUP public"],
+                 {"ALLOW User:cat READ on TOPIC *": "every",
+                  "ALLOW User:* READ on GROUP public": "all callers"})
 
 
 def test_all_acls_come_with_their_denies_and_only_once(t):
@@ -164,22 +164,13 @@ def test_a_user_who_cannot_see_the_acls_is_refused(t):
         f"ssl.ca.location={site.keys.path('ca.crt')}"))
     refused = findings(imp.call("finish").fails(), "refused")
     check("DESCRIBE on the cluster" in refused["ACLs"], f"the refusal: {refused}")
-    add(site.c, "mover describe cluster")
+    add(site.c, "mover describe cluster", "mover describe-configs cluster")
     imp.call("finish").ok()
 
 
-def is_old(imp):
-    version = imp.t.run(imp.program, "--version", env=imp.env).ok().out.split()[-1]
-    return tuple(map(int, version.split(b"-")[0].split(b"."))) < (2, 6, 1)
-
-
-@pytest.mark.timeout(900)  # the first test installs the library
-def test_transactional_ids_need_a_new_librdkafka(t):
+def test_acls_for_transactional_ids_are_copied(t):
     _, imp = begin(t, "ann write topic orders", "ann write transactional-id ann-*",
                    "ann write transactional-id loc*", "bob write transactional-id bob")
-    if is_old(imp):
-        check("2.6.1" in findings(imp.call("finish").fails(), "refused")["ACLs"], "the version")
-    imp.env = with_new_librdkafka()
     imp.new.producer(transactional_id="local").init_transactions(30)
     check_choice(imp, ["ALLOW User:ann WRITE on TOPIC orders",
                        "ALLOW User:ann WRITE on TRANSACTIONAL_ID ann-*"],
@@ -187,7 +178,7 @@ def test_transactional_ids_need_a_new_librdkafka(t):
 
 
 @pytest.mark.timeout(900)
-def test_a_real_broker_needs_a_new_librdkafka_and_the_right_to_describe(t):
+def test_a_real_broker_needs_the_right_to_describe(t):
     port = free_port()
     old = Confluent(types.SimpleNamespace(nodes=[Broker(
         t, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
@@ -204,13 +195,11 @@ def test_a_real_broker_needs_a_new_librdkafka_and_the_right_to_describe(t):
     allow(old, "mover", "ALL", "TOPIC", old.create("orders"))
     imp = Import(t, old, kafka_cluster(t, 1, LOGINS),
                  *write_login(t, port, "SCRAM-SHA-512", "security.protocol=SASL_PLAINTEXT"))
-    if is_old(imp):
-        imp.call("plan").fails("UNAUTHENTICATED", "needs librdkafka 2.6.1")
-    imp.env = with_new_librdkafka()
     wait(lambda: "DESCRIBE on the cluster" in findings(imp.call("plan"), "refused").get("ACLs", ""),
          30, "the refusal")
     allow(old, "mover", "DESCRIBE", "BROKER", "kafka-cluster")
-    wait(lambda: imp.call("finish").rc == 0, 30, "the import")
+    allow(old, "mover", "DESCRIBE", "TOPIC", "*")
+    wait(lambda: imp.call("finish", "--without", "hidden-quotas").rc == 0, 30, "the import")
     equal(acls(imp.c), ["ALLOW User:mover ALL on TOPIC orders"], "the ACLs")
 
 

@@ -47,6 +47,7 @@ replog_fuzz(options replog_server)
 replog_fuzz(s3 replog_server)
 replog_fuzz(access replog_server)
 replog_fuzz(pattern replog_patterns replog_record)
+replog_fuzz(selection replog_selection replog_patterns replog_record)
 replog_fuzz(login replog_access)
 replog_fuzz(properties replog_properties)
 replog_fuzz(append_file replog_client PkgConfig::JANSSON OpenSSL::Crypto SOURCES

@@ -112,6 +112,14 @@ def findings(result, kind):
     return found
 
 
+def refusals(imp, *args):
+    """Returns the refusals of `finish`, after checking that `plan` has the same subjects."""
+    planned, found = (findings(imp.call(verb, *args).fails("refused"), "refused")
+                      for verb in ("plan", "finish"))
+    equal(sorted(planned), sorted(found), "the refusals of plan and finish")
+    return found
+
+
 def snapshot(client, topic, may_grow=False):
     """Returns the bounds of each partition, and all committed records in their order."""
     consumer = client.consumer(topic, enable_partition_eof=True, fetch_wait_max_ms=20)

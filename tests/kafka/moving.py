@@ -24,7 +24,7 @@ PASSWORD = "a long secret"
 PATIENCE_S = 240
 # A name that ends with "-" is a prefix.
 RIGHTS = {"importer": ["READ TOPIC *", "DESCRIBE_CONFIGS TOPIC *", "DESCRIBE GROUP *",
-                       "DESCRIBE BROKER kafka-cluster"],
+                       "DESCRIBE BROKER kafka-cluster", "DESCRIBE_CONFIGS BROKER kafka-cluster"],
           "words": ["READ TOPIC lines", "WRITE TOPIC counts", "ALL TOPIC words-",
                     "READ GROUP words",
                     "WRITE TRANSACTIONAL_ID words-"],

@@ -101,10 +101,16 @@ static void reject_missing_value(const char *word, const struct option *all) {
 
 /* Returns true if the running command uses each value of an option. */
 static bool is_repeatable(const char *name) {
-    static const char *const all[][2] = {
-        {"append", "header"}, {"topic produce", "header"},        {"topic", "config"},
-        {"topic", "reset"},   {"" /* replog-import */, "config"}, {"acl", "topic"},
-        {"acl", "group"},     {"acl", "transactional-id"},        {"acl", "operation"}};
+    static const char *const all[][2] = {{"append", "header"},
+                                         {"topic produce", "header"},
+                                         {"topic", "config"},
+                                         {"topic", "reset"},
+                                         {"" /* replog-import */, "config"},
+                                         {"", "without"},
+                                         {"acl", "topic"},
+                                         {"acl", "group"},
+                                         {"acl", "transactional-id"},
+                                         {"acl", "operation"}};
     for (size_t i = 0; i < sizeof all / sizeof all[0]; i++)
         if (strcmp(cli_command(), all[i][0]) == 0 && strcmp(name, all[i][1]) == 0) return true;
     return false;

@@ -1,0 +1,29 @@
+/* group_list.h: all groups of Kafka, of any type, and the topics that their members read. */
+#ifndef CLIENT_KAFKA_IMPORT_GROUP_LIST_H
+#define CLIENT_KAFKA_IMPORT_GROUP_LIST_H
+
+#include "client/kafka_import/import.h"
+
+/* Version 1 cannot ask for all partitions. */
+#define OFFSET_FETCH BROKER_API(offset_fetch, 9, 2, 7)
+
+struct source_group {
+    const struct kafka_listed_group *listed;
+    struct import_name name;
+    int64_t coordinator;
+};
+typedef replog_status group_visit(void *user, const struct source_group *group, replog_error *err);
+/* Visits each group, or refuses a user from whom Kafka could hide some. That user also needs
+ * sight.sees_cluster. UNAVAILABLE: some groups are offline, or have changed their coordinator. */
+replog_status group_list_each(struct import *im, group_visit *visit, void *user, replog_error *err);
+
+struct group_use {
+    bool is_running; /* it has members */
+    bool is_known;   /* Kafka has shown their topics, which it omits during a rebalance */
+    bool is_foreign; /* replog lacks this type of group, and could not take its positions */
+    const struct import_topic *topic; /* an unfinished one that it reads, or NULL */
+};
+replog_status group_list_describe(struct import *im, const struct source_group *group,
+                                  struct group_use *use, replog_error *err);
+
+#endif
