@@ -9,6 +9,7 @@
 #include "client/kafka_import/topic_settings.h"
 #include "client/kafka_import/unread.h"
 #include "client/lib/calls/probe.h"
+#include "client/lib/logs.h"
 
 /* The metadata have only the listeners without a name. The settings of version 0.8 have none. */
 static replog_status find_port(struct kafka_caller *k, const struct kafka_metadata_reply *metadata,
@@ -53,6 +54,17 @@ static replog_status check_ports(struct import *im, const replog_cluster_status 
     return status;
 }
 
+/* `plan` changes nothing, so it needs a preview to notice a caller that may not change logs. */
+static replog_status check_role(struct import *im, replog_error *err) {
+    const struct log_record change = {LOG_SET, .flags = LOG_SETS_MS};
+    struct log_preview preview;
+    replog_error why;
+    if (client_preview_set_log(im->cli.client, IMPORT_LOG, &change, 0, &preview, &why) !=
+        REPLOG_PERMISSION_DENIED)
+        return REPLOG_OK;
+    return error_set(err, why.status, "the import needs the role admin: %s", why.text);
+}
+
 static replog_status check_members(struct import *im, replog_error *err) {
     struct status_reply reply;
     replog_status status = client_get_status(im->cli.client, 0, &reply, err);
@@ -75,7 +87,8 @@ static replog_status check_all(struct import *im, enum moment moment, struct che
 replog_status checks_run(struct import *im, enum moment moment, struct checks *c,
                          replog_error *err) {
     im->lists = moment == AT_PLAN || moment == BEFORE_RELEASE;
-    replog_status status = sight_fetch(im, &c->sight, err);
+    replog_status status = moment == AT_PLAN ? check_role(im, err) : REPLOG_OK;
+    if (!status) status = sight_fetch(im, &c->sight, err);
     if (!status && moment != AT_RUN) status = check_all(im, moment, c, err);
     if (status) return status;
     if (c->sight.sees_cluster) return acls_choose(im, &c->sight, moment, &c->acls, err);

@@ -7,20 +7,70 @@
 #include "client/kafka_import/run.h"
 #include "client/kafka_import/source.h"
 #include "client/kafka_import/topic_settings.h"
-#include "client/lib/calls/batch.h"
+#include "client/lib/calls/record_extras.h"
 
-/* The largest partition of each topic is sampled at a few places. */
 enum { PLACES = 4, SAMPLE_BYTES = 256 << 10, GAP_BYTES = BLOCK_RECORD_HEADER_BYTES };
+
+/* The figures of one partition. */
+struct sample {
+    bool is_taken;
+    uint64_t n_records, stored_bytes; /* at the present place */
+    double size_bytes;                /* the estimate for all its offsets */
+};
+
+/* Stores the samples as replog would. Their partitions take turns in `block`. */
+struct sampler {
+    struct import *im;
+    struct sample *samples, *owner;
+    struct block_builder block;
+    enum kafka_codec codec;
+};
+
+static replog_status end_block(struct sampler *s, replog_error *err) {
+    struct buffer packed = {0};
+    if (!s->owner) return REPLOG_OK;
+    const struct blob *blob = s->block.failed ? NULL : s->block.blob;
+    if (blob && s->codec)
+        kafka_deflate(s->codec, (struct slice){blob->data, blob->size_bytes}, &packed);
+    replog_status status = !blob || packed.failed ? error_no_memory(err, "a sample") : REPLOG_OK;
+    if (blob) s->owner->stored_bytes += s->codec ? packed.size_bytes : blob->size_bytes;
+    buffer_free(&packed);
+    block_builder_free(&s->block);
+    s->owner = NULL;
+    return status;
+}
+
+static enum kafka_codec codec_of(const struct import_topic *t, enum kafka_codec of_producer) {
+    const int64_t compression = t->settings.values[SETTING_COMPRESSION];
+    return compression == TOPIC_UNCOMPRESSED ? KAFKA_PLAIN
+           : compression == TOPIC_LZ4        ? KAFKA_LZ4
+           : compression == TOPIC_ZSTD       ? KAFKA_ZSTD
+                                             : of_producer;
+}
 
 static replog_status take_sample(void *user, struct import_partition *p,
                                  const struct import_record *r, replog_error *err) {
+    struct sampler *s = user;
+    struct sample *sample = &s->samples[p - s->im->partitions];
+    const enum kafka_codec codec = codec_of(p->topic, r->codec);
+    const size_t size_bytes =
+        r->key.size_bytes + r->value.size_bytes + replog_extras_bytes(r->extras) + GAP_BYTES;
     replog_error why;
-    (void)err;
-    if (client_check_record(r->op, r->key, r->value, true, &why))
-        import_stop(user, p, "replog cannot take the record at offset %" PRIu64 ": %s", r->offset,
+    if (s->owner != sample || s->codec != codec || size_bytes > SAMPLE_BYTES) {
+        replog_status status = end_block(s, err);
+        if (status) return status;
+        block_begin(&s->block);
+        s->block.may_be_large = true;
+        s->owner = sample;
+        s->codec = codec;
+    }
+    if (block_add_with(&s->block, r->op, r->key, r->value, &r->extras->draft->fields, &why)) {
+        if (why.status != REPLOG_INVALID_ARGUMENT) return error_copy(err, &why);
+        import_stop(s->im, p, "replog cannot take the record at offset %" PRIu64 ": %s", r->offset,
                     why.text);
-    p->tally += r->key.size_bytes + r->value.size_bytes + replog_extras_bytes(r->extras);
-    if (p->tally >= SAMPLE_BYTES) p->to = p->from;
+    }
+    sample->n_records++;
+    if ((p->tally += size_bytes) >= SAMPLE_BYTES) p->to = p->from;
     return REPLOG_OK;
 }
 
@@ -35,35 +85,47 @@ static uint64_t place_of(const struct import_partition *p, unsigned place) {
     return place == PLACES ? p->end : p->low + (p->end - p->low) / PLACES * place;
 }
 
-/* Sets the estimated size of the largest partition of each topic. */
-static replog_status measure(struct import *im, double *sizes, replog_error *err) {
-    for (unsigned place = 0; place < PLACES; place++) {
-        EACH_TOPIC (im, t) {
-            struct import_partition *p = find_largest(t);
+/* Only the gaps of cleanup.policy=compact are free: see transfer.c. */
+static void extrapolate(const struct import_partition *p, unsigned place, struct sample *sample) {
+    const uint64_t span = place_of(p, place + 1) - place_of(p, place),
+                   read = p->from - place_of(p, place);
+    if (settings_record(&p->topic->settings).topic[TOPIC_POLICY] != TOPIC_COMPACTS)
+        sample->stored_bytes += (read - sample->n_records) * GAP_BYTES;
+    if (read) sample->size_bytes += (double)span * (double)sample->stored_bytes / (double)read;
+    sample->n_records = sample->stored_bytes = 0;
+}
+
+/* Samples the largest partition of each topic at a few places, and each that has a limit. */
+static replog_status measure(struct import *im, struct sample *samples, replog_error *err) {
+    struct sampler s = {im, .samples = samples};
+    replog_status status = REPLOG_OK;
+    EACH_TOPIC (im, t) {
+        if (t->stage > STAGE_BEGUN) continue;
+        const bool has_limit = settings_record(&t->settings).retain_bytes;
+        EACH_PARTITION (t, p) samples[p - im->partitions].is_taken = has_limit;
+        samples[find_largest(t) - im->partitions].is_taken = true;
+    }
+    for (unsigned place = 0; !status && place < PLACES; place++) {
+        EACH_PARTITION (im, p) {
             p->from = place_of(p, place);
-            p->to = t->stage <= STAGE_BEGUN ? place_of(p, place + 1) : 0;
+            p->to = samples[p - im->partitions].is_taken ? place_of(p, place + 1) : 0;
             p->tally = 0;
         }
-        replog_status status = source_read(
-            im, (struct source_reading){im->partitions, im->n_partitions, take_sample, im, 0}, err);
-        if (status) return status;
-        EACH_TOPIC (im, t) {
-            const struct import_partition *p = find_largest(t);
-            uint64_t span = place_of(p, place + 1) - place_of(p, place),
-                     read = p->from - place_of(p, place);
-            bool has_free_gaps =
-                settings_record(&t->settings).topic[TOPIC_POLICY] == TOPIC_COMPACTS;
-            if (read)
-                sizes[t - im->topics] += (double)span * ((double)p->tally / (double)read +
-                                                         (has_free_gaps ? 0 : GAP_BYTES));
-        }
+        status = source_read(
+            im, (struct source_reading){im->partitions, im->n_partitions, take_sample, &s, 0}, err);
+        if (!status) status = end_block(&s, err);
+        EACH_PARTITION (im, p) extrapolate(p, place, &samples[p - im->partitions]);
     }
-    return REPLOG_OK;
+    (void)end_block(&s, NULL);
+    return status;
 }
 
 /* Takes the size of the copy as far as it exists, and otherwise that of the samples. */
 static double estimate(const struct import *im, const struct import_partition *p,
-                       double offset_bytes) {
+                       const struct import_partition *largest, const struct sample *samples) {
+    const struct import_partition *like = samples[p - im->partitions].is_taken ? p : largest;
+    const double offset_bytes =
+        samples[like - im->partitions].size_bytes / (double)max_u64(like->end - like->low, 1);
     const struct listed_log *log = catalog_log(&im->catalog, slice_of_text(partition_log(p).text));
     if (!log || p->next <= p->low || p->next > p->end)
         return offset_bytes * (double)(p->end - p->low);
@@ -71,18 +133,20 @@ static double estimate(const struct import *im, const struct import_partition *p
 }
 
 static replog_status print_space(struct import *im, replog_error *err) {
-    double *sizes = calloc(im->n_topics, sizeof *sizes), all = 0;
+    struct sample *samples = calloc(im->n_partitions, sizeof *samples);
     char text[QUANTITY_BYTES];
-    replog_status status = sizes ? measure(im, sizes, err) : error_no_memory(err, "the topics");
+    double all = 0;
+    if (!samples) return error_no_memory(err, "the partitions");
+    replog_status status = measure(im, samples, err);
     EACH_TOPIC (im, t) {
         const struct import_partition *largest = find_largest(t);
         uint64_t n = 0;
+        double size = 0;
         if (t->stage == STAGE_FINISHED)
             import_say(im, "finished", t->name, "it was imported before");
-        if (status || !sizes || t->stage > STAGE_BEGUN) continue;
-        double size = 0, span = (double)max_u64(largest->end - largest->low, 1);
+        if (status || t->stage > STAGE_BEGUN) continue;
         EACH_PARTITION (t, p) {
-            double part = estimate(im, p, sizes[t - im->topics] / span);
+            double part = estimate(im, p, largest, samples);
             topic_settings_check_size(im, p, (uint64_t)part, true);
             n += p->end - p->low;
             size += part;
@@ -97,10 +161,10 @@ static replog_status print_space(struct import *im, replog_error *err) {
     if (!status)
         import_say(
             im, "space", "each member",
-            "%s without compression, by samples. A compacted topic with a view needs "
+            "%s, by samples. A compacted topic with a view needs "
             "its space twice. The retention counts from the copy, so up to twice as much may be kept at first",
             cli_format_size("~", (uint64_t)all, text));
-    free(sizes);
+    free(samples);
     return status;
 }
 

@@ -115,8 +115,9 @@ static replog_status check_partition(struct import *im, struct import_partition 
                     "there, or %s",
                     (int)group.size_bytes, (const char *)group.data, p->unread,
                     kept_end + preview.records - 1,
-                    p->unread < kept_end ? IMPORT_AGAIN
-                                         : "raise min.compaction.lag.ms with --config");
+                    p->unread < kept_end
+                        ? IMPORT_AGAIN
+                        : "give a longer --config TOPIC:min.compaction.lag.ms=TIME");
     return REPLOG_OK;
 }
 

@@ -1,6 +1,7 @@
 """Tests what stops replog-import, and that `plan` foretells it. Another replog is the source."""
 
 import json
+import os
 import re
 
 import pytest
@@ -9,7 +10,10 @@ from harness import Cluster, Test, check, equal
 from importing import Import, findings, refusals
 from kafka_clusters import LOGINS, add_port, bootstrap, connect, kafka_cluster
 from kafka_groups import Group, subscription
-from kafka_wire import numbered
+from kafka_wire import Record, numbered
+from user_sites import Site, token_of
+
+GZIP = 1
 
 
 def begin(t: Test, *topics: str, extra: tuple[str, ...] = (),
@@ -130,3 +134,27 @@ def test_the_members_need_a_port_and_get_advice_on_their_defaults(t: Test) -> No
     imp.c.start().ready()
     plan = imp.call("plan").ok()
     check("topic_defaults" not in json.dumps(plan.json), f"the plan: {plan}")
+
+
+@pytest.mark.long
+def test_the_plan_estimates_each_partition_with_its_compression(t: Test) -> None:
+    old, imp = begin(t)
+    k = connect(old).create("lines", 2, retention_bytes=600_000)
+    k.write("lines", numbered(100))
+    for offset in range(72):
+        k.write("lines", [Record(None, b"x" * 10_000, offset=offset, partition=1)], codec=GZIP)
+    imp.call("plan").ok()
+    refused = refusals(imp, "--config", "lines:compression.type=uncompressed")
+    check("partition 1: it takes" in refused["lines"], f"the refusal: {refused}")
+
+
+@pytest.mark.long
+def test_the_plan_fails_for_a_caller_that_could_not_finish(t: Test) -> None:
+    site = Site(t).start()
+    site.add("viewer", "--operation describe --operation describe-configs --topic * --cluster")
+    _, imp = begin(t, "a", target=site.c)
+    imp.call("plan").ok()
+    site.c.cli_options = site.keys.options(None)
+    imp.env = os.environ | {"REPLOG_TOKEN": token_of("viewer")}
+    for verb in ("plan", "finish"):
+        imp.call(verb).fails("PERMISSION_DENIED")

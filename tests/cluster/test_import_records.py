@@ -217,6 +217,7 @@ def test_what_replog_cannot_take_stops_only_its_partition(t):
 def test_a_limit_of_the_size_drops_nothing_unless_it_is_given(t):
     old, imp = begin(t, "kafka")
     write(old, old.create("a", retention_bytes=1 << 20), numbered(3000, size=1000), codec="gzip")
+    imp.options += ["--config", "a:compression.type=uncompressed"]
     check("retention.bytes" in findings(imp.call("finish").fails("refused"), "refused")["a"],
           "the reason")
     imp.call("finish", "--config", "retention.bytes=64M").ok()

@@ -67,7 +67,7 @@ def test_a_group_that_is_behind_the_history_stops_the_release(t, policy):
     """The short history stands for a copy that has run for over an hour."""
     ledger = Ledger(t, int(time.time() * 1000), cleanup_policy=policy)
     ledger.seek("slow", 10, 10, 2)
-    short = "--config", "max.compaction.lag.ms=1000"
+    short = "--config", "a:max.compaction.lag.ms=1000"
     ledger.imp.start(*short).await_copied(30)
     becomes(lambda: list(findings(ledger.imp.call("plan", *short), "refused")), ["a"], 60,
             "the refusal of the plan")
