@@ -212,7 +212,7 @@ static replog_status describe_shares(struct question *q, replog_error *err) {
     if (status) return status;
     EACH_ITEM (reply.groups, g) {
         status = check_code(q, g->error_code, err);
-        q->use->is_known = g->topics.n > 0 || !q->use->is_running;
+        q->use->is_known = !status && (g->topics.n > 0 || !q->use->is_running);
         EACH_ITEM (g->topics, t) note_topic(q, t->topic_name);
     }
     return status;
