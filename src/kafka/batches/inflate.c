@@ -11,7 +11,8 @@
 #include "kafka/codec.h"
 #include "kafka/batches/zstd_frames.h"
 
-enum { ZSTD_LEVEL = 1 };
+/* With a lower level of gzip, a batch would be over 15% larger than its producer's. */
+enum { ZSTD_LEVEL = 1, GZIP_LEVEL = 5 };
 enum {
     GZIP_MAGIC = 0x8b1f,
     GZIP_AT_FLAGS = 3,
@@ -201,7 +202,7 @@ enum kafka_error kafka_inflate_growing(enum kafka_codec codec, struct slice in, 
 static size_t deflate_gzip(struct slice in, uint8_t *out, size_t room) {
     z_stream z = {.next_in = in.data, .avail_in = (uInt)in.size_bytes, .avail_out = (uInt)room};
     z.next_out = out;
-    if (deflateInit2(&z, Z_BEST_SPEED, Z_DEFLATED, 16 + MAX_WBITS, 8, Z_DEFAULT_STRATEGY) != Z_OK)
+    if (deflateInit2(&z, GZIP_LEVEL, Z_DEFLATED, 16 + MAX_WBITS, 8, Z_DEFAULT_STRATEGY) != Z_OK)
         return 0;
     size_t n = deflate(&z, Z_FINISH) == Z_STREAM_END ? z.total_out : 0;
     (void)deflateEnd(&z);
