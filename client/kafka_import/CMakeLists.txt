@@ -14,6 +14,6 @@ endif()
 add_executable(replog-import acls.c checks.c compare.c connection.c defaults.c group_list.c groups.c
                              import.c main.c plan.c quotas.c run.c sight.c source.c target.c
                              topic_settings.c transfer.c unread.c)
-target_sources(replog-import PRIVATE net/brokers.c net/link.c net/login.c net/relay.c net/security.c)
+target_sources(replog-import PRIVATE net/brokers.c net/link.c net/login.c net/security.c)
 target_link_libraries(replog-import PRIVATE replog_cli replog_patterns replog_properties
                                             replog_selection PkgConfig::RDKAFKA replog_options)

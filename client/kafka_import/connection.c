@@ -1,17 +1,12 @@
 #include "client/kafka_import/connection.h"
 
-#include <openssl/crypto.h>
 #include <signal.h>
 
 #include "base/error.h"
-#include "client/kafka_import/net/relay.h"
 #include "client/kafka_import/net/security.h"
 
-static const char *const fixed[][2] = {{"allow.auto.create.topics", "false"},
-                                       {"enable.metrics.push", "false"},
-                                       {"client.id", "replog-import"},
-                                       {"log_level", "0"},
-                                       {"reconnect.backoff.max.ms", "2000"}};
+static const char *const fixed[][2] = {
+    {"enable.metrics.push", "false"}, {"client.id", "replog-import"}, {"log_level", "0"}};
 
 struct setup {
     struct import *im;
@@ -69,26 +64,20 @@ static replog_status set_login(struct setup *s) {
     return status;
 }
 
-/* Java ignores a protocol before an address. librdkafka would drop the address if they differ. */
+/* Java ignores a protocol before an address. */
 static replog_status set_servers(struct setup *s) {
     const char *own = take(s, "metadata.broker.list"), *list = take(s, "bootstrap.servers");
-    struct buffer plain = {0};
+    replog_status status = REPLOG_OK;
     list = s->im->servers ? s->im->servers : list ? list : own ? own : "";
-    for (size_t n; *(list += strspn(list, ", \t")); list += n) {
+    for (size_t n; !status && *(list += strspn(list, ", \t")); list += n) {
         const char *mark = memmem(list, n = strcspn(list, ", \t"), "://", 3);
         const char *from = mark ? mark + 3 : list;
-        buffer_printf(&plain, "%s%.*s", plain.size_bytes ? "," : "", (int)(list + n - from), from);
         const struct slice address = {(const uint8_t *)from, (size_t)(list + n - from)};
-        plain.failed |= brokers_add(&s->im->brokers, address, NULL) != REPLOG_OK;
+        status = brokers_add(&s->im->brokers, address, s->err);
     }
-    buffer_u8(&plain, 0);
-    replog_status status =
-        plain.failed  ? error_no_memory(s->err, "the addresses")
-        : *plain.data ? set(s, "bootstrap.servers", (const char *)plain.data)
-                      : refuse(s, "Kafka's address is missing: give --bootstrap-server, or "
-                                  "bootstrap.servers in the file");
-    buffer_free(&plain);
-    return status;
+    if (status || s->im->brokers.n) return status;
+    return refuse(s, "Kafka's address is missing: give --bootstrap-server, or bootstrap.servers in "
+                     "the file");
 }
 
 /* Only these entries reach librdkafka. */
@@ -156,9 +145,9 @@ static replog_status divide_login(struct setup *s) {
         !(has_user && get(s, "sasl.password", rules->password, sizeof rules->password)))
         return refuse(s, "SCRAM needs a username and a password of up to 1024 bytes: give them in "
                          "sasl.jaas.config, or as sasl.username and sasl.password");
-    bool is_left = has_sasl && !rules->scram;
-    replog_status status = set(s, "security.protocol", is_left ? "sasl_plaintext" : "plaintext");
-    if (is_left) all->login = rd_kafka_conf_dup(s->conf);
+    if (!has_sasl || rules->scram) return REPLOG_OK;
+    replog_status status = set(s, "security.protocol", "sasl_plaintext");
+    all->login = rd_kafka_conf_dup(s->conf);
     return status;
 }
 
@@ -180,67 +169,24 @@ static replog_status configure(struct setup *s) {
     return status ? status : divide_login(s);
 }
 
-/* ---- The handle of librdkafka */
-
-static void note_error(rd_kafka_t *handle, int code, const char *reason, void *user) {
-    struct import *im = user;
-    bool is_refusal = code == RD_KAFKA_RESP_ERR__AUTHENTICATION;
-    (void)handle;
-    if (code == RD_KAFKA_RESP_ERR__ALL_BROKERS_DOWN && im->source_error.status) return;
-    (void)error_set(&im->source_error, is_refusal ? REPLOG_UNAUTHENTICATED : REPLOG_UNAVAILABLE,
-                    "%.400s", reason);
-}
-
-static int use_link(int fd, const struct sockaddr *to, int to_bytes, const char *address,
-                    void *user) {
-    (void)to, (void)to_bytes;
-    return relay_connect(fd, address, &((const struct import *)user)->brokers.rules);
-}
-
-static replog_status open_handle(struct setup *s) {
-    struct import *im = s->im;
-    char why[300];
-    rd_kafka_conf_set_opaque(s->conf, im);
-    rd_kafka_conf_set_error_cb(s->conf, note_error);
-    if (im->brokers.rules.tls || im->brokers.rules.scram)
-        rd_kafka_conf_set_connect_cb(s->conf, use_link);
-    if (!(im->source = rd_kafka_new(RD_KAFKA_CONSUMER, s->conf, why, sizeof why)))
-        return refuse(s, why);
-    s->conf = NULL;
-    return REPLOG_OK;
-}
-
-/* ---- Both */
-
-/* Asks for no topic. Some calls of librdkafka only wait until it has the brokers. */
 static replog_status greet(struct import *im, replog_error *err) {
     struct broker_answer answer = {0};
-    const rd_kafka_metadata_t *metadata;
     replog_error why;
     replog_status status = brokers_describe(&im->brokers, &(struct kafka_metadata_request_topic){0},
                                             0, &answer, &(struct kafka_metadata_reply){0}, &why);
     broker_answer_free(&answer);
-    if (status) return error_set(err, status, "source: no connection: %s", why.text);
-    rd_kafka_resp_err_t code = rd_kafka_metadata(im->source, 0, NULL, &metadata, SOURCE_TIMEOUT_MS);
-    if (code)
-        return error_set(err, REPLOG_UNAVAILABLE, "source: no connection: %s",
-                         rd_kafka_err2str(code));
-    rd_kafka_metadata_destroy(metadata);
-    return REPLOG_OK;
+    return status ? error_set(err, status, "source: no connection: %s", why.text) : REPLOG_OK;
 }
 
 replog_status connection_open(struct import *im, replog_error *err) {
-    (void)OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL); /* a relay may outlast main */
-    (void)signal(SIGPIPE, SIG_IGN);                          /* OpenSSL writes to sockets */
     struct setup s = {im, .conf = rd_kafka_conf_new(), .err = err};
+    (void)signal(SIGPIPE, SIG_IGN); /* OpenSSL writes to sockets */
     replog_status status = configure(&s);
-    if (!status) status = open_handle(&s);
-    if (s.conf) rd_kafka_conf_destroy(s.conf);
+    rd_kafka_conf_destroy(s.conf);
     properties_free(&s.file);
     return status ? status : greet(im, err);
 }
 
 void connection_close(struct import *im) {
-    if (im->source) rd_kafka_destroy(im->source);
     brokers_free(&im->brokers);
 }

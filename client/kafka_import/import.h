@@ -97,8 +97,6 @@ struct import {
     bool lists;    /* the present checks also report findings that are no refusals */
 
     struct brokers brokers;
-    rd_kafka_t *source;                   /* see connection.h */
-    replog_error source_error;            /* the last one of its connections */
     uint64_t source_id;                   /* the hash of Kafka's cluster id */
     struct kafka_metadata_reply metadata; /* of all topics; a NUL follows each name */
     struct broker_answer metadata_memory;

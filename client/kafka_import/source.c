@@ -26,32 +26,14 @@ enum {
     STALL_MS = 2 * SOURCE_TIMEOUT_MS
 };
 
-static replog_status fail(replog_error *err, int64_t code, const char *what) {
-    return error_set(err,
-                     code == KAFKA_TOPIC_AUTHORIZATION_FAILED ? REPLOG_PERMISSION_DENIED
-                                                              : REPLOG_UNAVAILABLE,
-                     "source: %.140s: %s", what, rd_kafka_err2str((rd_kafka_resp_err_t)code));
-}
-
 static replog_status fail_call(replog_error *err, const replog_error *why) {
     return error_set(err, why->status, "source: %s", why->text);
 }
 
 /* ---- Topics */
 
-/* Kafka's names of topics have at most 249 bytes. */
-struct topic_name {
-    char text[256];
-};
-
-static struct topic_name name_of(struct slice name) {
-    struct topic_name copy = {""};
-    if (name.data) memcpy(copy.text, name.data, min_u64(name.size_bytes, sizeof copy.text - 1));
-    return copy;
-}
-
 struct import_topic *source_find(const struct import *im, struct slice name) {
-    return import_find(im, name_of(name).text);
+    return import_find(im, import_name_of(name).text);
 }
 
 static struct import_partition *find_partition(struct import_topic *t, int64_t index) {
@@ -81,8 +63,8 @@ static replog_status add_topic(struct import *im, struct kafka_metadata_topic *l
     listed->name = slice_of_text(name);
     if (!import_selects(im, name)) return REPLOG_OK;
     if (listed->error_code || !listed->partitions.n)
-        return fail(err, listed->error_code ? listed->error_code : KAFKA_LEADER_NOT_AVAILABLE,
-                    name);
+        return import_fail(listed->error_code ? listed->error_code : KAFKA_LEADER_NOT_AVAILABLE,
+                           name, err);
     im->topics[im->n_topics++] =
         (struct import_topic){name, .id = listed->topic_id, .n_partitions = listed->partitions.n};
     return REPLOG_OK;
@@ -128,7 +110,7 @@ static replog_status renew(struct import *im, size_t *n_same, size_t *n_selected
     *n_same = *n_selected = 0;
     for (size_t i = 0; !status && i < m.topics.n; i++) {
         const struct kafka_metadata_topic *listed = &m.topics.items[i];
-        const struct topic_name name = name_of(listed->name);
+        const struct import_name name = import_name_of(listed->name);
         struct import_topic *t = import_find(im, name.text);
         *n_selected += t || import_selects(im, name.text);
         if (!t || memcmp(&t->id, &listed->topic_id, sizeof t->id) != 0) continue;
@@ -161,7 +143,7 @@ static replog_status call_leader(struct import *im, const struct import_partitio
                                  struct broker_api api, const void *request,
                                  struct broker_answer *answer, void *reply, replog_error *err) {
     replog_error why;
-    if (p->leader < 0) return fail(err, KAFKA_LEADER_NOT_AVAILABLE, partition_log(p).text);
+    if (p->leader < 0) return import_fail(KAFKA_LEADER_NOT_AVAILABLE, partition_log(p).text, err);
     return brokers_call(&im->brokers, p->leader, api, request, answer, reply, &why)
                ? fail_call(err, &why)
                : REPLOG_OK;
@@ -189,8 +171,8 @@ static replog_status take_bounds(struct survey *s, const struct kafka_listed_top
         struct import_partition *p = find_partition(t, item->partition_index);
         if (!p) continue;
         if (item->error_code || item->offset < 0) {
-            status = fail(err, item->error_code ? item->error_code : KAFKA_LEADER_NOT_AVAILABLE,
-                          partition_log(p).text);
+            status = import_fail(item->error_code ? item->error_code : KAFKA_LEADER_NOT_AVAILABLE,
+                                 partition_log(p).text, err);
             continue;
         }
         *(s->bound == BOUND_LOW   ? &p->low
@@ -221,7 +203,7 @@ static replog_status ask_leader(struct survey *s, const struct import_partition 
     for (size_t i = 0; !status && i < reply.topics.n; i++)
         status = take_bounds(s, &reply.topics.items[i], err);
     if (status || s->is_found[first - im->partitions]) return status;
-    return fail(err, KAFKA_UNKNOWN_TOPIC, partition_log(first).text);
+    return import_fail(KAFKA_UNKNOWN_TOPIC, partition_log(first).text, err);
 }
 
 static replog_status find_bounds(struct survey *s, replog_error *err) {
@@ -242,8 +224,6 @@ replog_status source_survey(struct import *im, bool finds_high, replog_error *er
                        .is_found = calloc(im->n_partitions + 1, sizeof *s.is_found)};
     replog_status status = REPLOG_OK;
     im->surveyed_ms = clock_wall_us() / 1000;
-    (void)rd_kafka_poll(im->source, 0); /* discards old errors of its connections */
-    im->source_error = (replog_error){0};
     for (; !status && s.bound <= (finds_high ? BOUND_HIGH : BOUND_END); s.bound++)
         status = s.topics && s.items && s.is_found ? find_bounds(&s, err)
                                                    : error_no_memory(err, "the offsets");
@@ -305,8 +285,8 @@ static void take_error(struct read *r, struct import_partition *p, int64_t code)
         import_stop(r->im, p, "Kafka does not deliver offset %" PRIu64 ": %s", p->from,
                     rd_kafka_err2str((rd_kafka_resp_err_t)code));
     else
-        (void)fail(code == KAFKA_OFFSET_OUT_OF_RANGE ? &r->failure : &r->delay, code,
-                   partition_log(p).text);
+        (void)import_fail(code, partition_log(p).text,
+                          code == KAFKA_OFFSET_OUT_OF_RANGE ? &r->failure : &r->delay);
 }
 
 static void take_batches(struct read *r, struct import_partition *p,
@@ -370,7 +350,7 @@ static void fetch(struct read *r, size_t place) {
     r->has_moved = false;
     r->delay.status = REPLOG_OK;
     if (call_leader(r->im, first, FETCH, &request, &r->answer, &reply, &r->delay)) return;
-    if (reply.error_code) (void)fail(&r->delay, reply.error_code, partition_log(first).text);
+    if (reply.error_code) (void)import_fail(reply.error_code, partition_log(first).text, &r->delay);
     for (size_t i = 0; i < reply.responses.n; i++) take_topic(r, &reply.responses.items[i]);
     if (!r->has_moved && !r->delay.status)
         (void)error_set(&r->delay, REPLOG_UNAVAILABLE,

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 
 #include "base/error.h"
+#include "client/kafka_import/group_list.h"
 #include "client/kafka_import/source.h"
 
 static void begin(struct import_topic *t) {
@@ -35,40 +36,32 @@ static replog_status take_topic(struct import *im, const struct kafka_committed_
     return status;
 }
 
-static replog_status check_code(int64_t code, replog_error *err) {
-    if (code < KAFKA_COORDINATOR_LOADING || code > KAFKA_NOT_COORDINATOR) return REPLOG_OK;
-    return error_set(err, REPLOG_UNAVAILABLE, "source: its groups: %s",
-                     kafka_error_name((enum kafka_error)code));
-}
-
-static replog_status ask_broker(struct import *im, int64_t id, replog_error *err) {
-    struct broker_answer answers[2] = {0};
-    struct kafka_list_groups_reply listed = {0};
+/* `finish` refuses a group whose positions Kafka hides. A share group has none. */
+static replog_status take_group(void *user, const struct source_group *g, replog_error *err) {
+    struct import *im = user;
+    const struct kafka_offset_fetch_request request = {.group_id = g->listed->group_id};
+    struct kafka_offset_fetch_reply reply;
+    struct broker_answer answer = {0};
+    if (import_omits(im, "group", g->name.text)) return REPLOG_OK;
     replog_status status =
-        brokers_call(&im->brokers, id, BROKER_API(list_groups, 16, 0, 5),
-                     &(struct kafka_list_groups_request){0}, &answers[0], &listed, err);
-    if (!status) status = check_code(listed.error_code, err);
-    for (size_t i = 0; !status && i < listed.groups.n; i++) {
-        const struct kafka_offset_fetch_request request = {.group_id =
-                                                               listed.groups.items[i].group_id};
-        struct kafka_offset_fetch_reply reply = {0};
-        status = brokers_call(&im->brokers, id, BROKER_API(offset_fetch, 9, 2, 7), &request,
-                              &answers[1], &reply, err);
-        if (!status) status = check_code(reply.error_code, err);
-        for (size_t k = 0; !status && k < reply.topics.n; k++)
-            status = take_topic(im, &reply.topics.items[k], err);
-    }
-    broker_answer_free(&answers[0]);
-    broker_answer_free(&answers[1]);
+        brokers_call(&im->brokers, g->coordinator, OFFSET_FETCH, &request, &answer, &reply, err);
+    if (!status && reply.error_code && reply.error_code != KAFKA_GROUP_AUTHORIZATION_FAILED &&
+        reply.error_code != KAFKA_GROUP_ID_NOT_FOUND)
+        status = import_fail(reply.error_code, g->name.text, err);
+    for (size_t i = 0; !status && i < reply.topics.n; i++)
+        status = take_topic(im, &reply.topics.items[i], err);
+    broker_answer_free(&answer);
     return status;
 }
 
 replog_status unread_find(struct import *im, replog_error *err) {
-    replog_status status = source_check_list(im, &(bool){false}, err); /* renews the brokers */
+    const size_t n_before = im->n_problems;
     EACH_TOPIC (im, t) begin(t);
-    for (size_t i = 0; !status && i < im->brokers.n; i++)
-        if (im->brokers.items[i].is_listed) status = ask_broker(im, im->brokers.items[i].id, err);
-    return status;
+    replog_status status = group_list_each(im, take_group, im, err);
+    if (status || im->n_problems == n_before) return status;
+    return error_set(err, REPLOG_PERMISSION_DENIED,
+                     "no compacted topic is copied without the positions of its groups: see the "
+                     "line with 'refused'");
 }
 
 /* ---- Before the release */
@@ -111,8 +104,8 @@ static replog_status check_partition(struct import *im, struct import_partition 
     if (p->unread < kept_end + preview.records)
         import_stop(im, p,
                     "the group %.*s has yet to read the offsets %" PRIu64 " to %" PRIu64
-                    ", which replog compacts at once: let it read them in Kafka, delete it "
-                    "there, or %s",
+                    ", which replog compacts at once: let it read them in Kafka, or "
+                    "%s, or leave the group out with --without 'group:NAME'",
                     (int)group.size_bytes, (const char *)group.data, p->unread,
                     kept_end + preview.records - 1,
                     p->unread < kept_end

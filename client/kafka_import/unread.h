@@ -5,7 +5,7 @@
 
 #include "client/kafka_import/import.h"
 
-/* Sets `unread` of all partitions. It misses the groups that Kafka hides, or that come later. */
+/* Sets `unread` of all partitions. PERMISSION_DENIED: Kafka could hide groups. */
 replog_status unread_find(struct import *im, replog_error *err);
 /* Stops each partition whose release would compact records after one of its topic's `positions`.
  * Needs im->catalog. */

@@ -29,9 +29,10 @@ void brokers_free(struct brokers *all);
 /* Adds an address of bootstrap.servers. Its port is 9092 unless it has one. */
 replog_status brokers_add(struct brokers *all, struct slice address, replog_error *err);
 
-/* Sends a request to the broker with that id, in the latest version that both sides have. The caller
- * checks the error codes of the reply. The request may be sent twice. UNIMPLEMENTED: the broker has
- * none of the versions. UNAVAILABLE: a repetition may succeed. It also has the errors of login.h. */
+/* Sends a request to the broker with that id, in the latest version that both sides have. The
+ * caller checks the error codes of the reply. The request may be sent twice. UNIMPLEMENTED: the
+ * broker has none of the versions. UNAVAILABLE: a repetition may succeed. It also has the errors of
+ * login.h. */
 replog_status brokers_call(struct brokers *all, int64_t id, struct broker_api api,
                            const void *request, struct broker_answer *answer, void *reply,
                            replog_error *err);

@@ -2,12 +2,10 @@
 
 #include <arpa/inet.h>
 #include <errno.h>
-#include <fcntl.h>
 #include <netdb.h>
 #include <netinet/tcp.h>
 #include <openssl/err.h>
 #include <openssl/ssl.h>
-#include <poll.h>
 #include <unistd.h>
 
 #include "base/error.h"
@@ -132,30 +130,6 @@ replog_status link_exchange(struct link *link, struct slice request, struct buff
     return error_set(err, REPLOG_UNAVAILABLE,
                      "%s does not answer like Kafka: check the port and security.protocol",
                      link->address);
-}
-
-/* Each read takes a whole record of TLS, so OpenSSL keeps no bytes that poll would miss. */
-void link_relay(struct link *link, int fd) {
-    uint8_t bytes[SSL3_RT_MAX_PLAIN_LENGTH];
-    struct pollfd ends[] = {{fd, POLLIN, 0}, {(int)BIO_get_fd(link->stream, NULL), POLLIN, 0}};
-    if (tls_of(link)) SSL_clear_mode(tls_of(link), SSL_MODE_AUTO_RETRY);
-    while (poll(ends, 2, -1) > 0) {
-        ssize_t n = ends[0].revents ? read(fd, bytes, sizeof bytes)
-                                    : BIO_read(link->stream, bytes, sizeof bytes);
-        if (n <= 0 && !ends[0].revents && BIO_should_retry(link->stream)) continue;
-        if (n <= 0 || !(ends[0].revents ? send_all(link, (struct slice){bytes, (size_t)n})
-                                        : send(fd, bytes, (size_t)n, MSG_NOSIGNAL) == n))
-            return;
-    }
-}
-
-int link_replace_socket(int fd) {
-    int ends[2];
-    if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends)) return -1;
-    bool is_replaced = !fcntl(ends[0], F_SETFL, O_NONBLOCK) && dup3(ends[0], fd, O_CLOEXEC) == fd;
-    (void)close(ends[0]);
-    if (!is_replaced) (void)close(ends[1]);
-    return is_replaced ? ends[1] : -1;
 }
 
 /* ---- Requests */

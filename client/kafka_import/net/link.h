@@ -1,5 +1,5 @@
-/* link.h: one connection to a broker of Kafka, with or without TLS. All calls block. A link belongs
- * to one thread at a time. Its errors are UNAVAILABLE, and begin with its address. */
+/* link.h: one connection to a broker of Kafka, with or without TLS. All calls block. Its errors are
+ * UNAVAILABLE, and begin with its address. Not thread-safe. */
 #ifndef CLIENT_KAFKA_IMPORT_NET_LINK_H
 #define CLIENT_KAFKA_IMPORT_NET_LINK_H
 
@@ -27,7 +27,7 @@ struct link_rules {
 /* The owner sets the first two fields, and leaves the rest zero. */
 struct link {
     const struct link_rules *rules;
-    char address[ADDRESS_MAX_BYTES + 1]; /* HOST:PORT. An IPv6 address may lack its brackets */
+    char address[ADDRESS_MAX_BYTES + 1]; /* HOST:PORT or [IPV6]:PORT */
     BIO *stream;                         /* NULL: it is closed */
     int32_t correlation_id;
 };
@@ -38,11 +38,6 @@ void link_close(struct link *link);
 /* Sends a frame, and replaces *reply with the next frame. Closes the link after an error. */
 replog_status link_exchange(struct link *link, struct slice request, struct buffer *reply,
                             replog_error *err);
-/* Passes bytes between the link and a blocking socket, until either of them ends. */
-void link_relay(struct link *link, int fd);
-/* Replaces a socket of librdkafka with one end of a pair. Returns the other end, which blocks, or -1
- * with errno. */
-int link_replace_socket(int fd);
 
 /* ---- The requests of kafka/messages.h */
 

@@ -1,6 +1,7 @@
 #include "client/kafka_import/net/login.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <poll.h>
 #include <stdatomic.h>
 #include <sys/socket.h>
@@ -77,12 +78,22 @@ struct login {
     replog_error refusal;
 };
 
+/* Replaces the handle's socket with one end of a pair. Returns the other end, or -1 with errno. */
+static int replace_socket(int fd) {
+    int ends[2];
+    if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends)) return -1;
+    bool is_replaced = !fcntl(ends[0], F_SETFL, O_NONBLOCK) && dup3(ends[0], fd, O_CLOEXEC) == fd;
+    (void)close(ends[0]);
+    if (!is_replaced) (void)close(ends[1]);
+    return is_replaced ? ends[1] : -1;
+}
+
 static int take_socket(int fd, const struct sockaddr *to, int to_bytes, const char *id,
                        void *user) {
     struct login *l = user;
     (void)to, (void)to_bytes, (void)id;
     if (l->fd >= 0) return ECONNREFUSED;
-    return (l->fd = link_replace_socket(fd)) < 0 ? errno : 0;
+    return (l->fd = replace_socket(fd)) < 0 ? errno : 0;
 }
 
 static void note_refusal(rd_kafka_t *handle, int code, const char *reason, void *user) {

@@ -1,6 +1,6 @@
-/* security.h: TLS according to the ssl.* entries of a properties file. They have the names of Java's
- * client or of librdkafka, and Java's meaning: each certificate of a trust store is trusted, root or
- * not, and the content of a store decides its type. */
+/* security.h: TLS according to the ssl.* entries of a properties file. They have the names of
+ * Java's client or of librdkafka, and Java's meaning: each certificate of a trust store is trusted,
+ * root or not, and the content of a store decides its type. */
 #ifndef CLIENT_KAFKA_IMPORT_NET_SECURITY_H
 #define CLIENT_KAFKA_IMPORT_NET_SECURITY_H
 

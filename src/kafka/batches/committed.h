@@ -1,10 +1,10 @@
 /* committed.h: reads the committed records in a fetch from a broker of Kafka, in all three formats
  * of its messages. Safe for any bytes.
  *
- * It passes an offset only if Kafka's own bytes explain that: the offset is in a control batch, in a
- * transaction that the broker lists as aborted, or in no record of the broker's. A batch must have
- * its CRC, and exactly the number of records in its header. So a decoder that returns too little
- * causes an error, and never a gap. */
+ * It passes an offset only if Kafka's own bytes explain that: the offset is in a control batch, in
+ * a transaction that the broker lists as aborted, or in no record of the broker's. A batch must
+ * have its CRC, and exactly the number of records in its header. So a decoder that returns too
+ * little causes an error, and never a gap. */
 #ifndef KAFKA_BATCHES_COMMITTED_H
 #define KAFKA_BATCHES_COMMITTED_H
 
