@@ -148,12 +148,11 @@ class Move:
 
 
 def test_programs_continue_after_a_move_with_kills_of_all_parties(t):
-    programs, env = [Streams(t), Sink(t), Flink(t)], moving.with_new_librdkafka()
+    programs = [Streams(t), Sink(t), Flink(t)]
     old, address = moving.secured_kafka(t)
     c = kafka_cluster(t, 3, LOGINS, calm=True)
     imp = Import(t, old, c, "--from", properties(
         t, "source", bootstrap_servers=address, **moving.login("importer").for_java()))
-    imp.env = env
     old.write(old.create("events", 3), numbered(300, partitions=3), enable_idempotence=True)
     for partition in range(3):
         truncate(old, "events", 100, partition)

@@ -16,25 +16,31 @@ from kafka_wire import Connection
 
 
 class Broker:
-    """One real broker, which a test may kill and start again. Its cleaner is quick."""
+    """One real broker, which a test may kill and start again. Its cleaner is quick. In a cluster,
+    `controllers` has the second address of each node, and the test starts them."""
 
-    def __init__(self, t, *settings, listeners=""):
+    def __init__(self, t, *settings, listeners="", node_id=1, controllers=None, java=None):
         self.t, self.host, self.kafka_port = t, "127.0.0.1", free_port()
-        self.path = pathlib.Path(t.dir, "broker.properties")
+        self.name, self.java = f"kafka{node_id if controllers else ''}", java or clients.java()
+        self.path = pathlib.Path(t.dir, f"{self.name}-broker.properties")
         self.path.write_text("\n".join([
-            *kafka_broker.properties(1, f"{t.dir}/kafka",
+            *kafka_broker.properties(node_id, f"{t.dir}/{self.name}",
                                      f"{self.host}:{self.kafka_port}{listeners}",
-                                     {1: f"127.0.0.1:{free_port()}"}),
+                                     controllers or {1: f"127.0.0.1:{free_port()}"}),
             "offsets.topic.replication.factor=1", "transaction.state.log.replication.factor=1",
             "transaction.state.log.min.isr=1", "transaction.state.log.num.partitions=1",
             "group.initial.rebalance.delay.ms=0", "log.retention.ms=-1",
             "log.initial.task.delay.ms=0",
             "log.cleaner.backoff.ms=200", "log.cleaner.dedupe.buffer.size=4194304", *settings]))
-        t.run(*clients.java(), *kafka_broker.FORMAT, self.path, timeout=120).ok()
-        self.start()
+        t.run(*self.java, *kafka_broker.FORMAT, self.path, timeout=120).ok()
+        if not controllers:
+            self.start()
+
+    def launch(self):
+        self.process = background(self.t, self.name, *self.java, *kafka_broker.SERVE, self.path)
 
     def start(self):
-        self.process = background(self.t, "kafka", *clients.java(), *kafka_broker.SERVE, self.path)
+        self.launch()
         wait(lambda: Connection(self.kafka_port).metadata()[0], 180, "the start of Kafka", 0.3)
 
     def kill(self):

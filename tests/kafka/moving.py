@@ -33,7 +33,7 @@ RIGHTS = {"importer": ["READ TOPIC *", "DESCRIBE_CONFIGS TOPIC *", "DESCRIBE GRO
 
 
 def with_new_librdkafka():
-    """Returns an environment with a librdkafka whose SCRAM a new Kafka accepts."""
+    """Returns an environment with a librdkafka that has OIDC, next to the programs of Kerberos."""
     def install(directory):
         needs(shutil.which("micromamba"), "no micromamba")
         done = subprocess.run(["micromamba", "create", "-y", "-p", directory / "env", "-c",

@@ -1,0 +1,19 @@
+<!-- The last broker that gives a read from its remote tier only the waiting time of the fetch. -->
+<project>
+  <modelVersion>4.0.0</modelVersion>
+  <groupId>replog</groupId>
+  <artifactId>kafka-3.7</artifactId>
+  <version>1</version>
+  <dependencies>
+    <dependency>
+      <groupId>org.apache.kafka</groupId>
+      <artifactId>kafka_2.13</artifactId>
+      <version>3.7.2</version>
+    </dependency>
+    <dependency>
+      <groupId>org.slf4j</groupId>
+      <artifactId>slf4j-simple</artifactId>
+      <version>1.7.36</version>
+    </dependency>
+  </dependencies>
+</project>
