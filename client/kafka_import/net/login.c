@@ -93,7 +93,8 @@ static int take_socket(int fd, const struct sockaddr *to, int to_bytes, const ch
     struct login *l = user;
     (void)to, (void)to_bytes, (void)id;
     if (l->fd >= 0) return ECONNREFUSED;
-    return (l->fd = replace_socket(fd)) < 0 ? errno : 0;
+    l->fd = replace_socket(fd);
+    return l->fd < 0 ? errno : 0;
 }
 
 static void note_refusal(rd_kafka_t *handle, int code, const char *reason, void *user) {
