@@ -31,7 +31,10 @@ static replog_status end_block(struct sampler *s, replog_error *err) {
     if (!s->owner) return REPLOG_OK;
     const struct blob *blob = s->block.failed ? NULL : s->block.blob;
     if (blob && s->codec)
-        kafka_deflate(s->codec, (struct slice){blob->data, blob->size_bytes}, &packed);
+        kafka_deflate(
+            s->codec,
+            (struct slice){blob->data + BLOCK_HEADER_BYTES, blob->size_bytes - BLOCK_HEADER_BYTES},
+            &packed);
     replog_status status = !blob || packed.failed ? error_no_memory(err, "a sample") : REPLOG_OK;
     if (blob) s->owner->stored_bytes += s->codec ? packed.size_bytes : blob->size_bytes;
     buffer_free(&packed);
