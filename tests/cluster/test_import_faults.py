@@ -148,12 +148,11 @@ class Move:
 
 
 def test_programs_continue_after_a_move_with_kills_of_all_parties(t):
-    programs, env = [Streams(t), Sink(t), Flink(t)], moving.with_new_librdkafka()
+    programs = [Streams(t), Sink(t), Flink(t)]
     old, address = moving.secured_kafka(t)
     c = kafka_cluster(t, 3, LOGINS, calm=True)
     imp = Import(t, old, c, "--from", properties(
         t, "source", bootstrap_servers=address, **moving.login("importer").for_java()))
-    imp.env = env
     old.write(old.create("events", 3), numbered(300, partitions=3), enable_idempotence=True)
     for partition in range(3):
         truncate(old, "events", 100, partition)
@@ -250,10 +249,8 @@ def test_outages_and_a_full_disk_only_pause_run(t):
 
 
 def test_finish_waits_for_positions_in_an_open_transaction(t):
-    """librdkafka 2.0.2 does not notice these."""
     old = source_of(t, "kafka")
     imp = Import(t, old, kafka_cluster(t))
-    imp.env = moving.with_new_librdkafka()
     old.write(old.create("a"), numbered(10), enable_idempotence=True)
     commit(old, "g", "a", 3)
     producer = old.producer(transactional_id="t", transaction_timeout_ms=600000)

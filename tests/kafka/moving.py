@@ -24,7 +24,7 @@ PASSWORD = "a long secret"
 PATIENCE_S = 240
 # A name that ends with "-" is a prefix.
 RIGHTS = {"importer": ["READ TOPIC *", "DESCRIBE_CONFIGS TOPIC *", "DESCRIBE GROUP *",
-                       "DESCRIBE BROKER kafka-cluster"],
+                       "DESCRIBE BROKER kafka-cluster", "DESCRIBE_CONFIGS BROKER kafka-cluster"],
           "words": ["READ TOPIC lines", "WRITE TOPIC counts", "ALL TOPIC words-",
                     "READ GROUP words",
                     "WRITE TRANSACTIONAL_ID words-"],
@@ -33,7 +33,7 @@ RIGHTS = {"importer": ["READ TOPIC *", "DESCRIBE_CONFIGS TOPIC *", "DESCRIBE GRO
 
 
 def with_new_librdkafka():
-    """Returns an environment with a librdkafka whose SCRAM a new Kafka accepts."""
+    """Returns an environment with a librdkafka that has OIDC, next to the programs of Kerberos."""
     def install(directory):
         needs(shutil.which("micromamba"), "no micromamba")
         done = subprocess.run(["micromamba", "create", "-y", "-p", directory / "env", "-c",

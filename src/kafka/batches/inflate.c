@@ -2,6 +2,7 @@
 
 #include <lz4frame.h>
 #include <snappy-c.h>
+#include <stdlib.h>
 #define ZLIB_CONST
 #include <zlib.h>
 #include <zstd.h>
@@ -10,7 +11,8 @@
 #include "kafka/codec.h"
 #include "kafka/batches/zstd_frames.h"
 
-enum { ZSTD_LEVEL = 1 };
+/* With a lower level of gzip, a batch would be over 15% larger than its producer's. */
+enum { ZSTD_LEVEL = 1, GZIP_LEVEL = 5 };
 enum {
     GZIP_MAGIC = 0x8b1f,
     GZIP_AT_FLAGS = 3,
@@ -180,12 +182,27 @@ enum kafka_error kafka_inflate(enum kafka_codec codec, struct slice in,
     return KAFKA_UNSUPPORTED_COMPRESSION_TYPE;
 }
 
+enum kafka_error kafka_inflate_growing(enum kafka_codec codec, struct slice in, bool may_be_large,
+                                       bool may_be_huge, struct kafka_inflated *out) {
+    out->is_large = may_be_large && in.size_bytes > KAFKA_MAX_INFLATED_BYTES;
+    for (;;) {
+        out->data = malloc(kafka_inflated_limit(out));
+        enum kafka_error error = out->data ? kafka_inflate(codec, in, out) : KAFKA_STORAGE_ERROR;
+        if (error != KAFKA_MESSAGE_TOO_LARGE || out->is_huge ||
+            !(out->is_large ? may_be_huge : may_be_large))
+            return error;
+        free(out->data);
+        *out = (struct kafka_inflated){
+            .is_checked = out->is_checked, .is_large = true, .is_huge = out->is_large};
+    }
+}
+
 /* ---- Compression. Each function returns the size of its result, or 0 if out of memory. */
 
 static size_t deflate_gzip(struct slice in, uint8_t *out, size_t room) {
     z_stream z = {.next_in = in.data, .avail_in = (uInt)in.size_bytes, .avail_out = (uInt)room};
     z.next_out = out;
-    if (deflateInit2(&z, Z_BEST_SPEED, Z_DEFLATED, 16 + MAX_WBITS, 8, Z_DEFAULT_STRATEGY) != Z_OK)
+    if (deflateInit2(&z, GZIP_LEVEL, Z_DEFLATED, 16 + MAX_WBITS, 8, Z_DEFAULT_STRATEGY) != Z_OK)
         return 0;
     size_t n = deflate(&z, Z_FINISH) == Z_STREAM_END ? z.total_out : 0;
     (void)deflateEnd(&z);
