@@ -180,9 +180,10 @@ class Topic:
         return reply.topics[0].partitions[0].error_code
 
     def set(self, policy):
-        error = self.k.set(self.name, cleanup_policy=policy, max_compaction_lag_ms=1)
+        """Repeats the change, which replog refuses until deleted batches are dropped."""
+        becomes(lambda: self.k.set(self.name, cleanup_policy=policy, max_compaction_lag_ms=1), 0,
+                30, f"the change to {policy}")
         becomes(self.policy, policy, 30, "the policy")
-        return error
 
     def policy(self):
         reply = call(self.k, "DescribeConfigs", 2, resources=[{
@@ -261,7 +262,8 @@ def run_history(t, c, real, name, counts):
             equal(ours.cut(index), theirs.cut(index), f"DeleteRecords with {policy}")
         elif kind == "set":
             policy = random.choice(POLICIES)
-            equal([topic.set(policy) for topic in topics], [0, 0], f"the change to {policy}")
+            for topic in topics:
+                topic.set(policy)
             is_whole &= policy == "delete"
         elif kind == "compact" and policy != "delete":
             becomes(lambda: c.cli("log", "list", name).ok().json[0]["records"], 0, 30, "the trim")

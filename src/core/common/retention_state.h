@@ -42,6 +42,7 @@ struct compactor {
     struct compaction_pass pass;
     struct kept_expiry expiry; /* with a phase, it runs in the place of a pass */
     uint64_t changed_seq;      /* of the log's last SET when the expiry began */
+    uint64_t removable_offset; /* of the log at that time */
     struct lookaheads lookaheads;
     size_t next_log;       /* the index of the log that had the last pass */
     uint64_t calm_ms;      /* until then, only urgent passes begin */
