@@ -1,4 +1,4 @@
-#include "server/methods/read_outlet.h"
+#include "server/methods/reads/read_outlet.h"
 
 #include "base/clock.h"
 

@@ -1,9 +1,9 @@
 /* read_beginning.h: the steps of a Read call that precede its first block. */
-#ifndef SERVER_METHODS_READ_BEGINNING_H
-#define SERVER_METHODS_READ_BEGINNING_H
+#ifndef SERVER_METHODS_READS_READ_BEGINNING_H
+#define SERVER_METHODS_READS_READ_BEGINNING_H
 
 #include "replica/read_source.h"
-#include "server/methods/read_outlet.h"
+#include "server/methods/reads/read_outlet.h"
 
 /* Returns true if the read first asks the leader for the commit seq. Otherwise, a member that lags
  * could reject a position that exists, or know only a deleted log with that name. */

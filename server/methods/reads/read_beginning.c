@@ -1,4 +1,4 @@
-#include "server/methods/read_beginning.h"
+#include "server/methods/reads/read_beginning.h"
 
 #include <inttypes.h>
 

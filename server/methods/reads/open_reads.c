@@ -1,4 +1,4 @@
-#include "server/methods/open_reads.h"
+#include "server/methods/reads/open_reads.h"
 
 #include <stdlib.h>
 

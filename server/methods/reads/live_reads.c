@@ -1,7 +1,7 @@
 /* A task works in rounds. A round reads the new blocks, adds their records to the groups that
  * they concern, and sends each group's bytes to its readers. The position of all other readers is
  * `next_seq`, which they learn when they leave. */
-#include "server/methods/live_reads.h"
+#include "server/methods/reads/live_reads.h"
 
 #include <stdlib.h>
 #include <sys/queue.h>

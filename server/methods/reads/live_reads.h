@@ -5,11 +5,11 @@
  * A call that needs anything else is handed back to its own task, which joins again later.
  * Thread-safe. live_join and live_leave wait while the task sends, so only read workers call
  * them. */
-#ifndef SERVER_METHODS_LIVE_READS_H
-#define SERVER_METHODS_LIVE_READS_H
+#ifndef SERVER_METHODS_READS_LIVE_READS_H
+#define SERVER_METHODS_READS_LIVE_READS_H
 
 #include "replica/read_source.h"
-#include "server/methods/read_outlet.h"
+#include "server/methods/reads/read_outlet.h"
 
 struct live_logs;
 struct live;

@@ -11,8 +11,8 @@
 #include "server/call/forward.h"
 #include "server/call/needs.h"
 #include "server/call/scope.h"
-#include "server/methods/open_reads.h"
-#include "server/methods/read_beginning.h"
+#include "server/methods/reads/open_reads.h"
+#include "server/methods/reads/read_beginning.h"
 #include "server/methods/services.h"
 
 enum {

@@ -1,9 +1,9 @@
 /* open_reads.h: the open Read calls of a member, their limits, and the waking of their tasks. */
-#ifndef SERVER_METHODS_OPEN_READS_H
-#define SERVER_METHODS_OPEN_READS_H
+#ifndef SERVER_METHODS_READS_OPEN_READS_H
+#define SERVER_METHODS_READS_OPEN_READS_H
 
 #include "replica/read_source.h"
-#include "server/methods/live_reads.h"
+#include "server/methods/reads/live_reads.h"
 
 enum run_state { PARKED, QUEUED, RUNNING, RUNNING_AGAIN };
 

@@ -1,7 +1,7 @@
 /* read_outlet.h: the position of a Read call, and the sending of its replies. Used by one thread at
  * a time: that of the call's own task, or that of live_reads.h. */
-#ifndef SERVER_METHODS_READ_OUTLET_H
-#define SERVER_METHODS_READ_OUTLET_H
+#ifndef SERVER_METHODS_READS_READ_OUTLET_H
+#define SERVER_METHODS_READS_READ_OUTLET_H
 
 #include "server/call/state.h"
 #include "wire/read.h"
