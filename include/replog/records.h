@@ -120,18 +120,18 @@ replog_status replog_producer_delete_with(replog_producer *producer, const void 
 /* ---- Reading
  *
  * The offset of a PUT or DELETE is the number of such records that its log has ever had before it.
- * Markers and the default log have no offsets. replog_read_options can begin at one. */
-
-/* A reader also returns the kept records of a compacted partition: the last record of each key
+ * Markers and the default log have no offsets. replog_read_options can begin at one.
+ *
+ * A reader also returns the kept records of a compacted partition: the last record of each key
  * before its first seq. They have the seq 0, and each ends a batch. One with an event time may have
  * the time_us 0. A position may repeat them. A read with to_seq or markers fails with
- * OUT_OF_RANGE where it would need them, unless it has the option omits_kept.
- *
- * This function demands them of a new reader, before replog_reader_next. INVALID_ARGUMENT: the
+ * OUT_OF_RANGE where it would need them, unless it has the option omits_kept. */
+
+/* Checks that a new reader returns kept records, before replog_reader_next. INVALID_ARGUMENT: the
  * reader is of the default log, has begun, or has consumer, to_seq, markers or omits_kept. */
 replog_status replog_reader_include_kept(replog_reader *reader, replog_error *err);
-/* Is valid after replog_reader_next has returned a record or NOT_FOUND. Not 0: the reader has a
- * consumer or omits_kept, has begun at the first seq, and omits kept records before this offset. */
+/* Returns the offset before which a reader with a consumer or omits_kept omits kept records, if it
+ * has begun at the first seq; otherwise 0. Call it after a record or NOT_FOUND. */
 uint64_t replog_reader_omitted_before_offset(const replog_reader *reader);
 /* Returns the offset of the record that replog_reader_next has just returned, or false. */
 bool replog_reader_offset(const replog_reader *reader, uint64_t *offset);

@@ -244,7 +244,7 @@ static void measure_holds(struct replica *r, struct listed *logs, size_t n) {
 }
 
 /* Moves first_seq past deleted records. Only a list for that very log waits for the archive. After
- * an error the list still works, and a read from first_seq fails. Returns false if it has to wait. */
+ * an error the list still works, and a read from first_seq fails. Returns false to wait. */
 static bool find_start(struct replica *r, struct listed *l, const char *prefix, replog_error *err) {
     const struct log_state *log = &l->log;
     struct log_start start;

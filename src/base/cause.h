@@ -51,7 +51,7 @@ static inline bool cause_is_hole(replog_cause cause) {
 
 struct cause {
     replog_cause code;
-    uint64_t number; /* such as a limit, the expected sequence, or a cluster id; 0: none */
+    uint64_t number; /* such as a limit, a sequence or a cluster id; 0: none */
 };
 
 /* A public cause without a number, such as CAUSE(NO_LOG). */

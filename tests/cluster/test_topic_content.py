@@ -17,6 +17,7 @@ from kafka_wire import EARLIEST, Record
 from named_logs import Logs
 
 POLICIES = ("delete", "compact", "compact,delete")
+COMPACTS_AT_ONCE = {"cleanup_policy": "compact", "max_compaction_lag_ms": 1}
 
 
 def on(c, *args, log="a"):
@@ -85,7 +86,7 @@ def test_holds_and_jobs_keep_their_records_from_deletion(t):
 
 
 def test_a_client_that_has_not_asked_for_kept_records_gets_an_error(t):
-    k = connect(c := kafka_cluster(t)).create("a", cleanup_policy="compact", max_compaction_lag_ms=1)
+    k = connect(c := kafka_cluster(t)).create("a", **COMPACTS_AT_ONCE)
     k.write("a", [Record(b"k", b"v", offset=0)])
     becomes(lambda: c.cli("log", "list", "a").ok().json[0]["records"], 0, 20, "the trim")
     logs = Logs(t, c[1])
@@ -97,7 +98,7 @@ def test_a_client_that_has_not_asked_for_kept_records_gets_an_error(t):
 
 
 def test_a_time_is_that_of_the_append_also_among_kept_records(t):
-    k = connect(c := kafka_cluster(t)).create("a", cleanup_policy="compact", max_compaction_lag_ms=1)
+    k = connect(c := kafka_cluster(t)).create("a", **COMPACTS_AT_ONCE)
     k.write("a", [Record(b"early", b"v", offset=0)])
     time.sleep(3)  # a member notes the age of its records once a second
     since_us = time.time_ns() // 1000
@@ -219,14 +220,15 @@ def check_readers(t, c, name, wanted, is_whole, positions):
         sound(offset + 1 >= start or not any(offset < o < start for o in positions.seen),
               f"a position of {name} skips deleted records")
         later = [r for r in records if r["offset"] > offset]
-        equal(dict(pairs_of(r for r in resumed.json if r["offset"] > offset)), dict(pairs_of(later)),
-              f"the records of {name} after offset {offset}")
+        equal(dict(pairs_of(r for r in resumed.json if r["offset"] > offset)),
+              dict(pairs_of(later)), f"the records of {name} after offset {offset}")
     created = on(c, "consumer", "create", "reads", "--hold", log=name)
     if created.rc:
         sound(b"is compacted" in created.err and not is_whole, f"no consumer: {created}")
     else:
         got = on(c, "read", "--consumer", "reads", log=name).ok().json
-        on(c, "consumer", "seek", "reads", got[0]["seq"] if got else c.status()["commit_seq"], log=name).ok()
+        if got:  # it holds the records for the queue
+            on(c, "consumer", "seek", "reads", got[0]["seq"], log=name).ok()
         check(pairs_of(got), "a consumer")
         equal(jobs(t, c, name, "works"), [r["offset"] for r in got], f"the jobs of {name}")
         for consumer in "reads", "works":
@@ -253,7 +255,8 @@ def run_history(t, c, real, name, counts):
     for step in range(30):
         kind = random.choices(["write", "cut", "set", "compact", "read"], [5, 1, 1, 1, 2])[0]
         if kind == "write" or not ours.offsets:
-            records = [Record(b"k%d" % random.randrange(8), random.choice([None, *3 * [b"%d.%d" % (step, i)]]))
+            records = [Record(b"k%d" % random.randrange(8),
+                              random.choice([None, *3 * [b"%d.%d" % (step, i)]]))
                        for i in range(random.randint(1, 6))]
             commits = random.choice([None, None, True, False])
             equal([topic.write(records, commits) for topic in topics], [0, 0], "a write")

@@ -86,7 +86,8 @@ def test_a_topic_keeps_its_offsets_through_compaction_in_both_clusters(t):
         compact("a")
         p.write("a", "k=2").abort().write("a", "l=3").commit().write("a", "l=4").abort()
         c.cli("topic", "copy", "b", "--from", c.endpoints, "--from-topic", "a", timeout=90).ok()
-        equal([(r.offset, r.value) for r in logs.read("b#0", kept=False)], [(3, b"3")], "the new records")
+        equal([(r.offset, r.value) for r in logs.read("b#0", kept=False)], [(3, b"3")],
+              "the new records")
         equal([p.k.offset("b", partition=i)[1] for i in range(3)], [5, 2, 2], "the ends")
         if policy == "compact":
             compact("b")

@@ -65,8 +65,8 @@ struct disk_mem {
     uint64_t calls, cut_at, capacity_bytes, n_failed;
     unsigned good_syncs, fail_syncs, fail_writes; /* good ones come first */
     char unreadable[64]; /* the beginning of the paths whose reads fail; empty: none do */
-    unsigned observed; /* the depth of disk_mem_observe */
-    bool litter; /* some inode may have lost its last name */
+    unsigned observed;   /* the depth of disk_mem_observe */
+    bool litter;         /* some inode may have lost its last name */
 };
 
 static struct inode *inode_new(struct disk_mem *mem) {

@@ -78,8 +78,8 @@ replog_status read_gather_kept(struct read_source *source, struct read_outlet *o
     while (!status && chunk->size_bytes < share_bytes && searched_bytes < search_bytes &&
            !(status = read_source_next_kept(source, &b, err)) && !b.is_end) {
         if (b.offset < *offset) continue;
-        /* The first reply has only a position. Without one, a reader that resumed would begin again,
-         * and not notice that records were deleted meanwhile. */
+        /* The first reply has only a position. Without one, a reader that resumed would begin
+         * again, and not notice that records were deleted meanwhile. */
         if (!o->next_seq) {
             o->next_seq = max_u64(source->kept.seq, 1);
             break;

@@ -1,4 +1,4 @@
-/* kept_search.h: finds a position of a reader among the kept records (compaction.h). Thread-safe. */
+/* kept_search.h: finds a reader's position among the kept records (compaction.h). Thread-safe. */
 #ifndef STATE_COMPACTION_KEPT_SEARCH_H
 #define STATE_COMPACTION_KEPT_SEARCH_H
 
