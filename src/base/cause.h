@@ -41,8 +41,8 @@
 #define CAUSE_TXN_REFUSED ((replog_cause)117)
 #define CAUSE_TXN_OPEN    ((replog_cause)118)
 
-/* A cause of UNAVAILABLE that stays in the process. The struct log_start of a log is needed, and not
- * known yet: */
+/* A cause of UNAVAILABLE that stays in the process. The struct log_start of a log is needed, and
+ * not known yet: */
 #define CAUSE_START_UNKNOWN ((replog_cause)119)
 
 static inline bool cause_is_hole(replog_cause cause) {
