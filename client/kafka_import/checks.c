@@ -77,7 +77,7 @@ static replog_status check_all(struct import *im, enum moment moment, struct che
                                replog_error *err) {
     replog_status status = sight_check_topics(im, &c->sight, err);
     if (status) return status;
-    if (moment == AT_PLAN || (im->lists && !im->pattern)) sight_list_omitted(im);
+    if (im->lists) sight_list_omitted(im, moment == AT_PLAN || !im->pattern);
     status = check_members(im, err);
     if (!status) status = quotas_check(im, err);
     if (!status) status = groups_fetch(im, moment != AT_PLAN, &c->n_groups, err);

@@ -44,7 +44,6 @@ static replog_status read_target(struct import *im, struct import_partition *p, 
         status = replog_reader_open(
             log, &(replog_read_options){.has_from_offset = true, .from_offset = offset}, &reader,
             err);
-    if (!status) status = replog_reader_include_kept(reader, err);
     while (!status && !(status = replog_reader_next(reader, 0, &e, err))) {
         struct import_record r = {0,
                                   e.op,
@@ -131,6 +130,7 @@ static replog_status compare_keys(struct import *im, struct import_partition *p,
                     "before they were copied (delete.retention.ms). To go on, " IMPORT_AGAIN,
                     n_different);
     if (n_different || p->is_stopped) return REPLOG_OK;
+    p->has_tried_keys = false;
     p->receipt.needs_keys = 0;
     p->receipt.anchor = p->last_record;
     p->compared = p->next;

@@ -46,7 +46,7 @@ struct import_partition {
     bool is_stopped;  /* by a problem that was reported */
     struct receipt receipt;
     uint64_t compared;   /* the end of this process's last comparison; 0: there was none */
-    bool has_tried_keys; /* this process has compared all keys */
+    bool has_tried_keys; /* this process has compared all keys, without a result */
 
     uint64_t from, to;           /* the offsets that source_read has left to read */
     uint64_t tally, last_record; /* for the present visitor */

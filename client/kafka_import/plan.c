@@ -6,6 +6,7 @@
 #include "client/kafka_import/checks.h"
 #include "client/kafka_import/run.h"
 #include "client/kafka_import/source.h"
+#include "client/kafka_import/target.h"
 #include "client/kafka_import/topic_settings.h"
 #include "client/lib/calls/record_extras.h"
 
@@ -184,10 +185,21 @@ static replog_status report_transactions(struct import *im, replog_error *err) {
     return status;
 }
 
+static void check_copies(struct import *im) {
+    EACH_PARTITION (im, p)
+        if (partition_is_open(p) && p->receipt.log_id && target_check_offsets(im, p) &&
+            p->receipt.needs_keys)
+            import_say(
+                im, "differs", p->topic->name,
+                "partition %d: compaction has changed its records, so 'finish' has to read all of it. That fails if Kafka has removed a tombstone before it was copied",
+                p->index);
+}
+
 replog_status plan_print(struct import *im, replog_error *err) {
     struct checks checks = {0};
     im->explains = true;
     replog_status status = run_load(im, err);
+    if (!status) check_copies(im);
     if (!status) status = checks_run(im, AT_PLAN, &checks, err);
     if (!status) status = print_space(im, err);
     if (!status) status = report_transactions(im, err);

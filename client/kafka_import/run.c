@@ -80,6 +80,13 @@ static replog_status run_round(struct import *im, replog_error *err) {
     return status ? status : target_save(im, err);
 }
 
+/* Returns a number that rises with each copied or compared offset that a restart would keep. */
+static uint64_t count_saved(const struct import *im) {
+    uint64_t n = 0;
+    EACH_PARTITION (im, p) n += p->next + p->receipt.anchor;
+    return n;
+}
+
 /* Repeats a command after an outage of either side, once both have answered. A patience of 0 has no
  * limit. */
 static replog_status persist(struct import *im, import_command *command, uint64_t patience_ms,
@@ -88,14 +95,14 @@ static replog_status persist(struct import *im, import_command *command, uint64_
     uint64_t failed_ms = 0, n_done = 0;
     replog_status status = target_claim(im, err);
     if (!status) status = run_load(im, err);
+    if (!status) n_done = count_saved(im);
     while (!status || failed_ms) {
         if (!status && !(status = command(im, err))) return REPLOG_OK;
-        if (!failed_ms || im->n_copied + im->n_compared > n_done) failed_ms = clock_mono_ms();
-        n_done = im->n_copied + im->n_compared;
+        if (!failed_ms) failed_ms = clock_mono_ms();
         /* For librdkafka, a broker that ends during a login has refused it. */
         bool passes = status == REPLOG_UNAVAILABLE || status == REPLOG_DEADLINE_EXCEEDED ||
                       status == REPLOG_RESOURCE_EXHAUSTED || status == REPLOG_UNAUTHENTICATED;
-        if (!passes || (patience_ms && clock_mono_ms() > failed_ms + patience_ms)) break;
+        if (!passes) break;
         if (strcmp(last.text, err->text) != 0)
             import_say(im, "waiting", "to try again", "%s", err->text);
         last = *err;
@@ -104,6 +111,11 @@ static replog_status persist(struct import *im, import_command *command, uint64_
         if (!status) status = target_await(im, 0, err);
         if (status) break;
         status = run_load(im, err);
+        if (!status && count_saved(im) > n_done) {
+            n_done = count_saved(im);
+            failed_ms = clock_mono_ms();
+        }
+        if (patience_ms && clock_mono_ms() > failed_ms + patience_ms) return error_copy(err, &last);
     }
     return status;
 }

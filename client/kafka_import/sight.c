@@ -6,7 +6,7 @@
 
 #include "base/error.h"
 
-#define PROBE_SUFFIX "replog-import-probe"
+#define PROBE_SUFFIX "-replog-import-probe" /* follows the prefix and one character */
 
 enum { PROBES_A_REQUEST = 1000 };
 
@@ -45,6 +45,7 @@ void sight_free(struct sight *s) {
 
 struct probes {
     struct import *im;
+    const struct sight *sight;
     struct kafka_metadata_request_topic topics[PROBES_A_REQUEST];
     struct import_name names[PROBES_A_REQUEST];
     size_t n;
@@ -53,11 +54,21 @@ struct probes {
 static void refuse_hidden(struct import *im, struct slice probe) {
     struct import_name name = import_name_of(probe);
     char *suffix = strstr(name.text, PROBE_SUFFIX);
-    if (suffix) memcpy(suffix, "*", 2);
+    bool has_visible = false;
+    if (suffix == name.text) suffix = NULL;
+    if (suffix) {
+        EACH_TOPIC (im, t)
+            has_visible |= !strncmp(t->name, name.text, (size_t)(suffix - 1 - name.text));
+        memcpy(suffix - 1, "*", 2);
+    }
     if (!strcmp(name.text, "*"))
         import_say(im, "refused", "topics",
                    "Kafka may hide some: its user needs DESCRIBE on all topics. Or give --topics "
                    "with whole names, or with a prefix that it may describe");
+    else if (has_visible) /* --without would leave those out, too */
+        import_say(
+            im, "refused", name.text,
+            "Kafka may hide further such topics: give its user DESCRIBE on this prefix, or give --topics with whole names");
     else
         import_refuse(im, "topic", name.text,
                       "it is selected, but Kafka hides whether it exists: give Kafka's user "
@@ -78,12 +89,29 @@ static replog_status send_probes(struct probes *all, replog_error *err) {
     return status;
 }
 
+/* Returns a character with which no ACL continues the prefix, so that none answers in its place. */
+static char free_character(const struct sight *s, struct slice prefix) {
+    static const char all[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789";
+    bool is_taken[UINT8_MAX + 1] = {false};
+    for (const struct acl *acl = s->acls; acl < s->acls + s->n_acls; acl++)
+        if (acl->resource == ACL_TOPIC && acl->pattern == ACL_PREFIXED &&
+            acl->name.size_bytes > prefix.size_bytes &&
+            !slice_compare((struct slice){acl->name.data, prefix.size_bytes}, prefix))
+            is_taken[acl->name.data[prefix.size_bytes]] = true;
+    const char *c = all;
+    while (*c && is_taken[(uint8_t)*c]) c++;
+    return *c ? *c : '.';
+}
+
 static replog_status probe(struct probes *all, struct slice start, bool is_prefix,
                            replog_error *err) {
     char *name = all->names[all->n].text;
-    (void)snprintf(name, sizeof all->names->text, "%.255s%s", import_name_of(start).text,
-                   is_prefix ? PROBE_SUFFIX : "");
+    int n = snprintf(name, sizeof all->names->text, "%.255s%s", import_name_of(start).text,
+                     is_prefix ? "*" : "");
     if (import_find(all->im, name) || !import_may_select(all->im, name)) return REPLOG_OK;
+    if (is_prefix)
+        (void)snprintf(name + n - 1, sizeof PROBE_SUFFIX + 1, "%c" PROBE_SUFFIX,
+                       free_character(all->sight, start));
     all->topics[all->n++].name = slice_of_text(name);
     return all->n < PROBES_A_REQUEST ? REPLOG_OK : send_probes(all, err);
 }
@@ -137,6 +165,7 @@ replog_status sight_check_topics(struct import *im, const struct sight *s, replo
     struct probes *all = calloc(1, sizeof *all);
     if (!all) return error_no_memory(err, "the topics");
     all->im = im;
+    all->sight = s;
     replog_status status = find_hidden(all, s, err);
     free(all);
     for (size_t i = 0; !status && im->pattern && i < im->selection.n; i++)
@@ -144,10 +173,11 @@ replog_status sight_check_topics(struct import *im, const struct sight *s, replo
     return status;
 }
 
-void sight_list_omitted(struct import *im) {
+void sight_list_omitted(struct import *im, bool lists_unmatched) {
     EACH_ITEM (im->metadata.topics, t) {
         const struct import_name name = import_name_of(t->name);
-        if (!import_selects(im, name.text) && !import_is_internal(name.text))
+        if (!import_selects(im, name.text) && !import_is_internal(name.text) &&
+            (lists_unmatched || import_omits(im, "topic", name.text)))
             import_say(im, "omitted", name.text, "this topic stays in Kafka: %s",
                        import_omits(im, "topic", name.text) ? "--without names it"
                        : im->pattern                        ? "--topics does not match it"

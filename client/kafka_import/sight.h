@@ -29,7 +29,7 @@ void sight_free(struct sight *sight);
 /* Refuses each part of --topics that matches no topic, and each name or prefix under which Kafka
  * may hide a selected topic. */
 replog_status sight_check_topics(struct import *im, const struct sight *sight, replog_error *err);
-/* Names the topics that are not selected. */
-void sight_list_omitted(struct import *im);
+/* Names the topics that --without leaves out, and on request all others that are not selected. */
+void sight_list_omitted(struct import *im, bool lists_unmatched);
 
 #endif

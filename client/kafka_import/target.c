@@ -297,15 +297,20 @@ static replog_status drop_head(struct import *im, struct import_partition *p, re
     return status;
 }
 
+bool target_check_offsets(struct import *im, struct import_partition *p) {
+    if (p->low >= p->start && p->end >= p->next) return true;
+    import_stop(im, p,
+                "it has changed underneath: Kafka has the offsets %" PRIu64 " to %" PRIu64
+                ", and the copy %" PRIu64 " to %" PRIu64 ". To go on, " IMPORT_AGAIN,
+                p->low, p->end, p->start, p->next);
+    return false;
+}
+
 static replog_status align_partition(struct import *im, struct import_partition *p,
                                      replog_error *err) {
     if (!p->receipt.log_id) return create_log(im, p, err);
-    if (p->low < p->start || p->end < p->next) {
-        import_stop(im, p,
-                    "it has changed underneath: Kafka has the offsets %" PRIu64 " to %" PRIu64
-                    ", and the copy %" PRIu64 " to %" PRIu64 ". To go on, " IMPORT_AGAIN,
-                    p->low, p->end, p->start, p->next);
-    } else if (p->low > p->next) {
+    if (!target_check_offsets(im, p)) return REPLOG_OK;
+    if (p->low > p->next) {
         import_say(im, "differs", p->topic->name,
                    "partition %d: Kafka has dropped the offsets %" PRIu64 " to %" PRIu64
                    " before they were copied, so the copy begins after them, too",

@@ -17,6 +17,8 @@ replog_status target_list(struct import *im, replog_error *err);
 replog_status target_inspect(struct import *im, replog_error *err);
 /* Creates the marks and logs that are missing, and lets each log begin where its source begins. */
 replog_status target_align(struct import *im, replog_error *err);
+/* Stops a begun partition, and returns false, if Kafka's offsets cannot continue its copy. */
+bool target_check_offsets(struct import *im, struct import_partition *p);
 /* Saves the state of each topic in which it has changed. */
 replog_status target_save(struct import *im, replog_error *err);
 /* Removes the marks, so that clients can use the topics. */

@@ -66,10 +66,13 @@ replog_status unread_find(struct import *im, replog_error *err) {
 
 /* ---- Before the release */
 
-/* Returns the limits of the log's history (record/log_record.h) with the topic's own settings. */
-static struct log_record history_of(const struct import_topic *t) {
+/* Returns the limits of the log's blocks with the topic's own settings: its retention by time, or
+ * its history if it compacts (record/log_record.h). topic_settings_check_size checks the rest. */
+static struct log_record limits_of(const struct import_topic *t) {
     const struct log_record own = settings_record(&t->settings);
     const int64_t *v = t->settings.values;
+    if (!partition_compacts(t->partitions))
+        return (struct log_record){LOG_SET, LOG_SETS_MS, .retain_ms = own.retain_ms};
     struct log_record limits = {LOG_SET, LOG_SETS_MS | LOG_SETS_BYTES,
                                 .retain_ms = topic_history_ms((uint64_t)v[SETTING_MIN_LAG_MS],
                                                               (uint64_t)v[SETTING_MAX_LAG_MS]),
@@ -93,9 +96,10 @@ static replog_status check_partition(struct import *im, struct import_partition 
                                      replog_error *err) {
     const struct log_name name = partition_log(p);
     const struct listed_log *log = catalog_log(&im->catalog, slice_of_text(name.text));
-    const struct log_record limits = history_of(p->topic);
+    const struct log_record limits = limits_of(p->topic);
     struct log_preview preview;
-    if (!log || !topic_compacts(log->topic) || p->unread >= p->end) return REPLOG_OK;
+    const bool compacts = partition_compacts(p);
+    if (!log || !(compacts || limits.retain_ms) || p->unread >= p->end) return REPLOG_OK;
     replog_status status =
         client_preview_set_log(im->cli.client, name.text, &limits, 0, &preview, err);
     if (status) return status;
@@ -104,13 +108,13 @@ static replog_status check_partition(struct import *im, struct import_partition 
     if (p->unread < kept_end + preview.records)
         import_stop(im, p,
                     "the group %.*s has yet to read the offsets %" PRIu64 " to %" PRIu64
-                    ", which replog compacts at once: let it read them in Kafka, or "
+                    ", which replog %s at once: let it read them in Kafka, or "
                     "%s, or leave the group out with --without 'group:NAME'",
                     (int)group.size_bytes, (const char *)group.data, p->unread,
-                    kept_end + preview.records - 1,
-                    p->unread < kept_end
-                        ? IMPORT_AGAIN
-                        : "give a longer --config TOPIC:min.compaction.lag.ms=TIME");
+                    kept_end + preview.records - 1, compacts ? "compacts" : "drops",
+                    p->unread < kept_end ? IMPORT_AGAIN
+                    : !compacts          ? "give a longer --config TOPIC:retention.ms=TIME"
+                                : "give a longer --config TOPIC:min.compaction.lag.ms=TIME");
     return REPLOG_OK;
 }
 

@@ -150,10 +150,12 @@ static void try_cut(struct task *task) {
     }
     struct log_mark from = t->point.log.dropped, to = t->point.wanted.before;
     struct log_preview preview = {.log = t->log};
+    from.records = log_state_first_offset(&t->point.log);
     struct buffer out = {0};
     if (to.records > from.records)
-        preview = (struct log_preview){t->log, to.records - from.records, to.bytes - from.bytes,
-                                       to.data_seq, to.records - t->point.place.before.records};
+        preview = (struct log_preview){
+            t->log, to.records - from.records, to.bytes - from.bytes, to.data_seq,
+            to.records - max_u64(t->point.place.before.records, from.records)};
     log_preview_encode(&out, &preview);
     unary_answer(u, &out);
 }

@@ -79,7 +79,10 @@ def test_each_missing_right_is_refused(t: Test) -> None:
     add(old, GROUP, "*", DESCRIBE)
     imp.call("plan", *one).ok()
     equal(list(refusals(imp)), ["topics"], "all topics")
-    equal(list(refusals(imp, "--topics", "orders.*")), ["orders*"], "a hidden prefix")
+    add(old, TOPIC, "ordersa*", DESCRIBE)  # it must not answer for the whole prefix
+    hidden = refusals(imp, "--topics", "orders.*", "--without", "topic:ordersb*")
+    equal(list(hidden), ["orders*"], "a hidden prefix")
+    check("--without" not in hidden["orders*"], "the advice would leave out a visible topic")
     equal(list(refusals(imp, "--topics", "orders|orders-eu")), ["orders-eu"], "a hidden name")
     add(old, TOPIC, "*", READ, DESCRIBE_CONFIGS)
     for kind, name in ((TOPIC, "orders-secret"), (TOPIC, "orders-vault*"), (TOPIC, "other"),

@@ -85,7 +85,7 @@ def test_the_stores_that_work_with_the_tools_of_kafka_work(t):
     for anchor in ("issuer.crt", "broker.crt"):
         o.works(trust=anchor)
     o.works(trust=o.convert(o.export("broker.p12", "broker"), "broker.jks", "jks"))
-    for anchor in ("other.crt", "sibling.crt"):
+    for anchor in ("other.crt", "sibling.crt", o.export("chain.p12")):
         o.plan(trust=anchor).fails("certificate verify failed")
 
     o.works(keys=o.export("rc2.p12", options="-certfile issuer.crt -legacy"))

@@ -6,7 +6,7 @@ import time
 import pytest
 
 from harness import becomes, check, equal
-from importing import Import, findings
+from importing import Import, findings, refusals
 from kafka_clusters import bootstrap, connect, kafka_cluster
 from kafka_wire import PAST, Record, batch
 
@@ -76,6 +76,30 @@ def test_a_group_that_is_behind_the_history_stops_the_release(t, policy):
     check("group slow has yet to read the offsets 2 to" in refused, f"the reason: {refused}")
     ledger.imp.call("finish").ok()
     equal(ledger.copied(2, 2), [*range(2, 10)], "the unread offsets")
+
+
+@pytest.mark.long
+def test_a_group_that_is_behind_the_retention_stops_the_release(t):
+    ledger = Ledger(t, cleanup_policy="delete")
+    ledger.seek("slow", 10, 10, 2)
+    short = "--config", "a:retention.ms=2s"
+    ledger.imp.start(*short).await_copied(30)
+    becomes(lambda: list(findings(ledger.imp.call("plan", *short), "refused")), ["a"], 60,
+            "the refusal of the plan")
+    ledger.imp.stop()
+    refused = findings(ledger.imp.call("finish", *short).fails("refused"), "refused")["a"]
+    check("has yet to read the offsets 2 to 9, which replog drops" in refused, refused)
+    ledger.imp.call("finish").ok()
+    equal(ledger.copied(2, 2), [*range(2, 10)], "the unread offsets")
+
+
+@pytest.mark.long
+def test_plan_notices_a_topic_that_was_created_again(t):
+    ledger = Ledger(t, cleanup_policy="delete")
+    ledger.imp.start().await_copied(30).stop()
+    equal(ledger.k.delete("a"), 0, "the deletion")
+    ledger.k.create("a", 3)
+    check("a" in refusals(ledger.imp), "the refusal")
 
 
 @pytest.mark.long

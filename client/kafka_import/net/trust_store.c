@@ -1,7 +1,8 @@
 #include "client/kafka_import/net/trust_store.h"
 
 #include <openssl/pem.h>
-#include <openssl/pkcs12.h>
+
+#include "client/kafka_import/net/key_store.h"
 
 enum { JKS_KEY = 1, JKS_CERTIFICATE = 2, JKS_VERSION = 2, JKS_TIME_BYTES = 8 };
 
@@ -45,16 +46,21 @@ static bool convert_jks(struct slice file, BIO *out) {
     return !c.failed;
 }
 
+/* An authority in the chain of a key counts only if the store has it once more, as an entry. */
 static bool convert_pkcs12(struct slice file, const char *password, BIO *out) {
-    PKCS12 *store = d2i_PKCS12(NULL, &file.data, (long)file.size_bytes);
-    STACK_OF(X509) *all = NULL;
-    /* Java ignores the password of a store that has none, such as its own cacerts. */
-    bool is_read = store && (PKCS12_parse(store, password, NULL, NULL, &all) ||
-                             PKCS12_parse(store, NULL, NULL, NULL, &all));
-    for (int i = 0; is_read && i < sk_X509_num(all); i++)
-        is_read = PEM_write_bio_X509(out, sk_X509_value(all, i));
-    sk_X509_pop_free(all, X509_free);
-    PKCS12_free(store);
+    struct key_store store = {0};
+    bool is_read = key_store_add_pkcs12(&store, file, password, NULL);
+    STACK_OF(X509) *trusted = is_read ? sk_X509_dup(store.certificates) : NULL;
+    for (size_t i = 0; trusted && i < store.n_keys; i++) {
+        STACK_OF(X509) *chain = key_store_chain(&store, store.keys[i]);
+        for (int k = 1; k < sk_X509_num(chain); k++)
+            (void)sk_X509_delete_ptr(trusted, sk_X509_value(chain, k));
+        sk_X509_free(chain);
+    }
+    for (int i = 0; is_read && i < sk_X509_num(trusted); i++)
+        is_read = PEM_write_bio_X509(out, sk_X509_value(trusted, i));
+    sk_X509_free(trusted);
+    key_store_free(&store);
     return is_read;
 }
 
