@@ -1,5 +1,7 @@
 #include "runs/readable.h"
 
+#include <stdlib.h>
+
 #include "base/array.h"
 #include "base/error.h"
 
@@ -135,6 +137,60 @@ static replog_status take_if_current(struct readable *w, struct store_op op, str
     return status == REPLOG_DATA_LOSS ? REPLOG_OK : status;
 }
 
+/* The places that single tables have in a hidden range. They include those of the intact blocks of
+ * damaged tables, which w->intact lacks. */
+struct places {
+    struct run_place *items;
+    size_t n, capacity, n_passed;
+    bool failed;
+};
+
+static void add_place(struct slice key, void *user) {
+    struct places *all = user;
+    all->failed |= !ARRAY_GROW(all->items, all->n, all->capacity);
+    if (!all->failed) all->items[all->n++] = run_place_of(STORE_LOG_PUT, key);
+}
+
+static int compare_places(const void *left, const void *right) {
+    const struct run_place *a = left, *b = right;
+    return run_place_is_before(*b, *a) - run_place_is_before(*a, *b);
+}
+
+static replog_status list_places(const struct readable *w, struct hidden hidden, struct places *all,
+                                 replog_error *err) {
+    const struct run_key from = run_block_key(hidden.from), to = run_block_key(hidden.to);
+    const struct store_range range = {
+        .from = run_key_slice(&from), .to = run_key_slice(&to), .is_of_logs = true};
+    if (!w->index->ops->each_table_key(w->index, &range, add_place, all) || all->failed)
+        return error_no_memory(err, "the places of hidden blocks");
+    if (all->n) qsort(all->items, all->n, sizeof *all->items, compare_places);
+    return REPLOG_OK;
+}
+
+/* Takes the entries before `end` that a get finds, and passes `end` itself. */
+static replog_status take_places(struct readable *w, struct places *all, struct run_place end,
+                                 struct buffer *value, replog_error *err) {
+    replog_status status = REPLOG_OK;
+    for (;
+         !status && all->n_passed < all->n && !run_place_is_before(end, all->items[all->n_passed]);
+         all->n_passed++) {
+        const struct run_place *place = &all->items[all->n_passed];
+        if (!compare_places(place, &end) || (all->n_passed && !compare_places(place, place - 1)))
+            continue;
+        const struct run_key key = run_block_key(*place);
+        struct store_op op = {.type = STORE_LOG_PUT, .key = run_key_slice(&key)};
+        struct run run;
+        buffer_clear(value);
+        status = w->index->ops->get_log(w->index, op.key, value, &op.seq, err);
+        op.value = (struct slice){value->data, value->size_bytes};
+        if (status == REPLOG_NOT_FOUND || status == REPLOG_DATA_LOSS)
+            status = REPLOG_OK;
+        else if (!status && is_well_formed(&op, &run))
+            status = take(w, &op, &run, err);
+    }
+    return status;
+}
+
 /* A damaged block also hides the entries of other tables between its first and its last key. In a
  * new table, which has a few entries of each log, these are the whole histories of some logs. With
  * a bad sector, they are all taken: an outdated one is at worst a hole, or below a floor. */
@@ -143,6 +199,7 @@ static replog_status walk_hidden(struct readable *w, struct hidden hidden, bool 
     const struct run_key from = run_block_key(hidden.from), end = run_block_key(RUN_PLACE_END);
     struct store_scan *scan = NULL;
     struct buffer value = {0};
+    struct places places = {0};
     struct store_op op;
     struct run run;
     replog_status status = REPLOG_OK;
@@ -150,14 +207,18 @@ static replog_status walk_hidden(struct readable *w, struct hidden hidden, bool 
         status = w->index->ops->open_intact(w->index, run_key_slice(&from), run_key_slice(&end),
                                             &w->intact, err);
     if (!w->intact) return status == REPLOG_RESOURCE_EXHAUSTED ? status : REPLOG_OK;
-    status = readable_scan(w->intact, from, run_block_key(hidden.to), &scan, err);
+    status = list_places(w, hidden, &places, err);
+    if (!status) status = readable_scan(w->intact, from, run_block_key(hidden.to), &scan, err);
     while (!status && !(status = w->intact->ops->scan_next(scan, &op, err))) {
+        if ((status = take_places(w, &places, run_place_of(op.type, op.key), &value, err))) break;
         if (!has_bad_sector)
             status = take_if_current(w, op, &value, err);
         else if (is_well_formed(&op, &run))
             status = take(w, &op, &run, err);
     }
     if (scan) w->intact->ops->scan_close(scan);
+    if (status == REPLOG_NOT_FOUND) status = take_places(w, &places, hidden.to, &value, err);
+    free(places.items);
     buffer_free(&value);
     return status == REPLOG_NOT_FOUND || status == REPLOG_DATA_LOSS ? REPLOG_OK : status;
 }

@@ -165,7 +165,8 @@ struct store_ops {
     replog_status (*open_intact)(struct store *s, struct slice from, struct slice to,
                                  struct store **intact, replog_error *err);
     /* Passes the keys of a range that single tables have, which the damage of one table hides from
-     * a scan. Some may be deleted, or occur twice. Returns false if out of memory. May be NULL. */
+     * a scan. Some may be deleted, or occur twice. Returns false if out of memory. Is NULL if
+     * open_intact is. */
     bool (*each_table_key)(struct store *s, const struct store_range *range,
                            void (*visit)(struct slice key, void *user), void *user);
     void (*close)(struct store *s);

@@ -310,8 +310,12 @@ def test_a_damaged_table_supplies_the_keys_that_a_block_of_another_one_spans(t: 
     damage(c[1], "store/*.sst", value_of(wanted, "", b"old0900"))
     accept(t, c[1])
     start(t, c[1])
-    got = {key: value for key, value, *_ in content(Logs(t, c[1]))["keys of ''"]}
-    lost = [key for key, value, *_ in wanted["keys of ''"] if got.get(key) != value]
+    logs = Logs(t, c[1])
+    got = {p.key: p.value for reply in logs.open("Scan") for p in reply.pairs}
+    for name in "plain", "keyed":
+        equal([(r.seq, r.key, r.value) for r in logs.read(name)], wanted[f"records of {name!r}"],
+              f"the records of {name}")
+    lost = [key for key, _, value in wanted["keys of ''"] if got.get(key) != value]
     sound(len([key for key in lost if b"old0100" < key < b"old0400" and b"x" not in key]) < 15,
           f"intact keys are lost: {lost}")  # the filter of a table errs for one key in 100
     sound(b"old0200" not in got, "a deleted key is back")

@@ -7,7 +7,7 @@ from harness import becomes, check, checkpoint_of, equal, sound, wait
 from jobs import HOUR_MS, Jobs, new_queue
 from many_logs import carry
 from named_logs import Logs
-from topics import LOAD, Topics, add_large_and_compacted, check_large_and_compacted
+from topics import FIRST_OFFSET, LOAD, Topics, add_large_and_compacted, check_large_and_compacted
 from transactions import ABORTED, OPEN, Transactions
 from kafka_clusters import LOGINS
 from users import add_user, check_login, rights_of
@@ -45,6 +45,16 @@ def consumers_of(c, *log):
     return found
 
 
+def omit_deleted(logs):
+    """Removes the records before a start offset, which releases up to 0.8 show to their readers."""
+    log = logs.get("orders#1")
+    if log and log["records"] and log["info"]["records"] == log["info"]["appended_records"]:
+        del log["records"][:FIRST_OFFSET]
+        log["info"]["first_seq"] = log["records"][0]["seq"]
+        log["info"]["records"] -= FIRST_OFFSET
+    return logs
+
+
 def named_logs_of(c, node):
     """Returns the settings, records, keys, consumers and timers of the named logs on one member.
     Leaves out the logs that running clients of Kafka change, or in which readers wait."""
@@ -53,13 +63,15 @@ def named_logs_of(c, node):
         if info["name"].startswith(("#kafka", LOAD, OPEN)):
             continue
         log = ("--log", info["name"])
+        # A read with markers from the beginning would fail at kept records.
+        start = ("--from", info["first_seq"]) * (info["records"] < info["appended_records"])
         found[info["name"]] = {
             "info": {key: value for key, value in info.items() if key not in DRIFTING},
-            "records": c.read(*log, "--markers", at=node, local=True),
+            "records": c.read(*log, "--markers", *start, at=node, local=True),
             "keys": info["no_kv"] or c.cli(*log, "scan", "--stale", at=node).ok().json[:-1],
             "consumers": consumers_of(c, *log),
             "timers": c.cli(*log, "timer", "list").ok().json if info.get("timers") else []}
-    return found
+    return omit_deleted(found)
 
 
 def check_offsets(c, node, logs):

@@ -6,7 +6,7 @@ import pathlib
 import time
 
 from clocks import set_clock
-from content import consumers_of, named_logs_of
+from content import consumers_of, named_logs_of, omit_deleted
 from harness import Cluster, Node, hold_ports, wait
 from kafka_clusters import connect
 from kafka_groups import Group, listed
@@ -33,7 +33,9 @@ def unpack(t, name, *parts):
     """Unpacks parts of a file into the directory of the test, and returns its expected.json."""
     t.run("tar", "-xf", FOLDER / f"{name}.tar.xz", "--no-same-owner", "-C", t.dir,
           "expected.json", *parts).ok()
-    return json.loads(pathlib.Path(t.dir, "expected.json").read_text())
+    expected = json.loads(pathlib.Path(t.dir, "expected.json").read_text())
+    omit_deleted(expected.get("state", {}).get("logs", {}))
+    return expected
 
 
 def set_time(c, time_s):
