@@ -248,6 +248,18 @@ def copied_into_existing_and_new_topic(row, twins):
     copied(row, twins)
 
 
+def cut_partition_needs_new_topic(row, twins):
+    """An existing partition begins at offset 0, and the source's last one no longer does."""
+    twins[row].create()
+    *whole, cut = row.logs
+    for log in whole:
+        on_log(log, lambda name: copy_log(row, twins, name))
+    copy_log(row, twins, cut.name).fails("FAILED_PRECONDITION", "does not exist yet")
+    equal(cut.info(twins[row].stage.admin).appended_records, 0, "the records of a refused copy")
+    equal(twins[row].stage.kafka().delete(row.topic), 0, "deleting the first copy")
+    copied(row, twins)
+
+
 def copied_but_refuses_plain_target(row, twins):
     plain, target = Log(f"plain-{row.name}", has_keys=True), twins[row].stage
     target.admin.create_log(plain.name)
@@ -265,10 +277,13 @@ def copy_refuses_group_log(row, twins):
 # ---- Export and import
 
 
-def pipe(row, twins, name, command):
-    export = row.stage.cli(command, log=name).ok()
+def load(row, twins, name, export):
     return twins[row].stage.cli("append", "--file", "-", "--format", "json", log=name,
                                 stdin=export.out)
+
+
+def pipe(row, twins, name, *command):
+    return load(row, twins, name, row.stage.cli(*command, log=name).ok())
 
 
 def records_imported(row, twins, with_keys=False):
@@ -278,20 +293,23 @@ def records_imported(row, twins, with_keys=False):
         if with_keys:
             pipe(row, twins, log.address, "scan").ok()
             new.add(Record(*pair, time=None) for pair in log.keys())
-        pipe(row, twins, log.address, "read").ok()
-        new.add(log.visible(log.first))
+        export = row.stage.cli("read", log=log.address).ok()
+        load(row, twins, log.address, export).ok()
+        kept = {*log.last_offsets(), *(line.get("offset") for line in export.json)}
+        new.add(r for r in log.visible(log.start) if r.offset >= log.first or r.offset in kept)
 
 
 def keys_and_records_imported(row, twins):
     records_imported(row, twins, with_keys=True)
 
 
-def only_expiries_imported(row, twins):
+def imported_only_with_timers(row, twins):
     """The second log is left out, because its short TTLs would race with the import."""
     twins[row].create()
-    pipe(row, twins, row.topic, "read").ok()
+    pipe(row, twins, row.topic, "read").fails("INVALID_ARGUMENT", "--timers")
+    pipe(row, twins, row.topic, "read", "--timers").ok()
     twins[row].log.add(row.log.records[row.log.first:])
-    twins[row].log.timers = [timer for timer in row.log.timers if timer[0] == "expiry"]
+    twins[row].log.timers = list(row.log.timers)
 
 
 def import_refuses_group_log(row, twins):

@@ -349,13 +349,15 @@ def upgrade(x):
     x.stage.configure(*SMALL_WAL)
     new_rows = [row for row in x.rows if old.level < row.LEVEL]
     x.rows = [row for row in x.rows if row not in new_rows]
-    Log.has_first_name = old.level > 16
+    Log.has_first_name = Log.hides_cut = old.level > 16
     x.begin()
     x.stage.turn_over_wal()
     for node in x.stage.c.nodes:
         node.program = None
     x.stage.configure(*SMALL_WAL)
     _restart_in_turn(x)
+    Log.hides_cut = True
+    x.each("check")
     wide_rows = [row for row in x.rows if row.log.address == row.topic and row.log.is_wide]
     x.rows = [row for row in x.rows if row not in wide_rows]  # their clients need other names now
     with x.traffic():

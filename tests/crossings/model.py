@@ -50,8 +50,10 @@ class Log:
     returned: list = empty(list)  # the offset and seq of jobs that were dead letters
     timers: list = empty(list)  # the kind and key of each
     stamps: dict = empty(dict)  # the seq and append time of records, from their first read
+    is_cut: bool = False  # DeleteRecords has hidden a part of a batch
     is_wide: bool = False  # it is the first of several partitions
     has_first_name: ClassVar[bool] = True  # the cluster's level has names like orders#0
+    hides_cut: ClassVar[bool] = True  # all members hide such records from replog's clients, too
 
     @property
     def name(self):
@@ -134,11 +136,13 @@ class Log:
         becomes(extent, (self.first, self.end), 15, f"the first and next offset of {self.name!r}")
 
     def check_native(self, client):
+        if self.is_cut and not self.hides_cut:
+            return
         self.settle(client)
         handle, name = self.on(client), self.name or "the default log"
         with handle.read(kept=False) as reader:
             got = list(reader)
-        equal(reader.omitted_before_offset, self.first if self.is_compacted else 0,
+        equal(reader.omitted_before_offset, self.first if self.start < self.first else 0,
               f"the offset before which a read of {name} omits records")
         equal_records([*map(fields_of, got)], self.native(self.first), f"the records of {name}")
         offsets = [*(r.offset for r in self.visible(self.first)), self.stable]

@@ -206,7 +206,7 @@ class Topic(Row):
         for log in self.logs:
             k.write(self.topic, log.add(mixture() + ODD), codec=self.HISTORY_CODEC)
         equal(k.cut(self.topic, 2, last.partition), (0, 2), "DeleteRecords")
-        last.start = last.first = 2
+        last.start, last.first, last.is_cut = 2, 2, True
 
 
 def write_packed(row, *writers):

@@ -28,6 +28,8 @@ def append(client, log, records, **options):
 
 def start_of(client, log):
     """Returns the first seq of a new consumer, which cannot begin with kept records."""
+    if log.is_cut and not log.hides_cut:
+        return next(r.seq for r in log.on(client).read() if r.offset == log.first)
     return log.info(client).first_seq if log.is_compacted else 0
 
 

@@ -84,7 +84,7 @@ TABLE = {
     columns.copy: {
         "default": cells.copied_only_into_named_log,
         "keyed user compressed keyless queue timers open": cells.copied,
-        "topic packed": cells.copied_into_existing_and_new_topic,
+        "topic packed": cells.cut_partition_needs_new_topic,
         "compacted large viewless committed aborted": cells.copied_but_refuses_plain_target,
         "groups": cells.copy_refuses_group_log,
     },
@@ -127,7 +127,7 @@ TABLE = {
         "default keyed user compressed compacted large committed aborted":
             cells.keys_and_records_imported,
         "keyless topic packed viewless queue open": cells.records_imported,
-        "timers": cells.only_expiries_imported,
+        "timers": cells.imported_only_with_timers,
         "groups": cells.import_refuses_group_log,
     },
     columns.backup_and_restore: {
