@@ -55,6 +55,12 @@ def omit_deleted(logs):
     return logs
 
 
+def log_option(c, name):
+    """Returns the option for a log. The first of several partitions has its own name from 0.9."""
+    has_first_name = name == "orders" and c.status()["feature_level"] > 16
+    return "--log", name + "#0" * has_first_name
+
+
 def named_logs_of(c, node):
     """Returns the settings, records, keys, consumers and timers of the named logs on one member.
     Leaves out the logs that running clients of Kafka change, or in which readers wait."""
@@ -62,7 +68,7 @@ def named_logs_of(c, node):
     for info in c.cli("log", "list").ok().json:
         if info["name"].startswith(("#kafka", LOAD, OPEN)):
             continue
-        log = ("--log", info["name"])
+        log = log_option(c, info["name"])
         # A read with markers from the beginning would fail at kept records.
         start = ("--from", info["first_seq"]) * (info["records"] < info["appended_records"])
         found[info["name"]] = {
@@ -82,8 +88,8 @@ def check_offsets(c, node, logs):
         offsets = [n for n in range(end) if n not in ABORTED.get(name, ())]
         equal([r["offset"] for r in records], offsets[len(offsets) - len(records):], f"log {name}")
         for r in records[3::100]:
-            (found,) = c.read("--log", name, "--from-offset", r["offset"], "--count", 1, at=node,
-                              local=True)
+            (found,) = c.read(*log_option(c, name), "--from-offset", r["offset"], "--count", 1,
+                              at=node, local=True)
             equal(found["seq"], r["seq"], f"offset {r['offset']} of log {name}")
 
 

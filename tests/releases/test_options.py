@@ -45,7 +45,7 @@ def check_options(argv, names):
         check(not re.search("(unknown|ambiguous) option", wanted), f"{argv} {name}: {wanted}")
         for word in unique[:1]:
             text = answer(*argv, word + end)
-            check(text == wanted or re.search(rf"ambiguous option.* {name}\s", text),
+            check(text == wanted or re.search(rf"ambiguous option.* {name}[\s;]", text),
                   f"{argv} {word} means {name}: {text}")
         checked += [name, *unique[:1]]
     return checked
