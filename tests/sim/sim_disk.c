@@ -297,14 +297,14 @@ const char *sim_disk_rot(const struct sim_disk *disk, enum sim_rot_file file, en
 
 /* ---- Lost ends and files */
 
-struct wal_end sim_disk_end(const struct sim_disk *disk) {
+struct wal_end sim_disk_end(const struct sim_disk *disk, const struct manifest *in_use) {
     const struct disk *table = disk_mem_table(disk->mem);
     struct manifest manifest;
     struct end_file f = {0};
     disk_mem_observe(disk->mem, true);
-    if (!manifest_load(table, SIM_LOG_DIR, &manifest, NULL) &&
-        !end_file_load(table, SIM_LOG_DIR, DISK_READ, &f, NULL))
-        end_file_match(&f, &manifest);
+    if (!manifest_load(table, SIM_LOG_DIR, &manifest, NULL)) in_use = &manifest;
+    if (in_use && !end_file_load(table, SIM_LOG_DIR, DISK_READ, &f, NULL))
+        end_file_match(&f, in_use);
     disk_mem_observe(disk->mem, false);
     return f.end;
 }
@@ -338,7 +338,7 @@ const char *sim_disk_lose_end(const struct sim_disk *disk, uint64_t *rng) {
     static struct file_list list;
     static char text[200];
     struct target t = {.low = 0};
-    uint64_t seq = sim_disk_end(disk).durable_seq, group = 0;
+    uint64_t seq = sim_disk_end(disk, NULL).durable_seq, group = 0;
     /* a power cut could still take newer evidence */
     if (!seq || !disk_mem_is_durable(disk->mem, SIM_LOG_DIR "/END", 0, 2 * WAL_PAGE_BYTES))
         return NULL;

@@ -92,8 +92,9 @@ enum sim_rot_file {
 const char *sim_disk_rot(const struct sim_disk *disk, enum sim_rot_file file, enum sim_rot rot,
                          uint64_t *rng);
 
-/* Returns the content of the file END; zeros if it proves nothing. */
-struct wal_end sim_disk_end(const struct sim_disk *disk);
+/* Returns the content of the file END; zeros if it proves nothing. `in_use`, or NULL, stands in for
+ * a MANIFEST that has rotted under a running member. */
+struct wal_end sim_disk_end(const struct sim_disk *disk, const struct manifest *in_use);
 /* Removes records of which END is the evidence, and all later ones: cuts their segment short, fills
  * its end with zeros, or deletes it. Returns a description, or NULL if nothing was changed. */
 const char *sim_disk_lose_end(const struct sim_disk *disk, uint64_t *rng);

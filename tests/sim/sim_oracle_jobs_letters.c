@@ -115,7 +115,7 @@ void oracle_check_return(const struct oracle *o, const struct oracle_queue *q,
                     "changes after its end, but has no letter that is to be retried");
 }
 
-/* The leader may have read a letter's log after a trim. */
+/* The leader may have read a letter's log after a trim, or after DeleteRecords. */
 static void check_none_is_left(const struct oracle *o, const struct oracle_queue *q,
                                const struct job_letters *next) {
     const struct oracle_log *dead =
@@ -123,6 +123,7 @@ static void check_none_is_left(const struct oracle *o, const struct oracle_queue
     for (size_t i = 0; dead && i < o->jobs->n_deaths; i++) {
         const struct oracle_death *d = &o->jobs->deaths[i];
         if (is_marked_now(q, d, next) && d->letter_seq > max_u64(dead->lost_seq, q->id) &&
+            d->letter_seq > dead->hidden_seq &&
             oracle_find_job(q, d->job_seq)->stage == STAGE_ENDED &&
             oracle_find_job(q, d->job_seq)->returned_seq < d->letter_seq)
             oracle_fail_job(o, "[dead-letter]", d->job_seq, "counts as retried, but stays ended");

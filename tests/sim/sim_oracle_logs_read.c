@@ -105,7 +105,7 @@ bool sim_oracle_log_error(struct sim *sim, unsigned name, uint64_t floor, replog
     if (!is_known(o, 0)) return is_absent || lacks_kv;
     if (is_absent) check_absent(o, name, floor, text);
     const struct oracle_log *log = oracle_candidate(o->logs, name, floor);
-    while (log && !log->no_kv && !log->first_txn_seq)
+    while (log && !log->no_kv && !log->first_txn_seq && floor >= log->view_seq)
         log = oracle_candidate(log->earlier, name, floor);
     if (lacks_kv && !log && !sim_is_ahead(sim))
         sim_fail(sim, "[no-kv] log '%s' keeps keys, but a call fails: %s", sim_log_name(name),

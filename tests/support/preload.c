@@ -207,7 +207,11 @@ static void open_times(const char *path) {
     times = map_file(path, N_TIMES * sizeof *times);
     for (int i = 0; i < N_TIMES; i++) times[i] = 0; /* forget the previous process */
     times[AWAKE] = now_ns() / 1000;
+    sigset_t all, before; /* or this thread would get the signals that the program waits for */
+    sigfillset(&all);
+    pthread_sigmask(SIG_SETMASK, &all, &before);
     if (pthread_create(&thread, NULL, watch, NULL) != 0) abort();
+    pthread_sigmask(SIG_SETMASK, &before, NULL);
     pthread_detach(thread);
 }
 

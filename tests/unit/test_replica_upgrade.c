@@ -25,7 +25,8 @@ static uint32_t stored_level(struct world *w, uint64_t id) {
 }
 
 static replog_status upgrade(struct world *w, uint32_t level, bool is_dry_run) {
-    const struct core_event event = {.type = CORE_EV_UPGRADE, .upgrade = {level, is_dry_run}};
+    const struct core_event event = {.type = CORE_EV_UPGRADE,
+                                     .upgrade = {level, is_dry_run, false}};
     return world_wait(w, world_post(w, world_leader(w, 10000), event), 10000);
 }
 
