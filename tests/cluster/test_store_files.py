@@ -162,7 +162,8 @@ class Stage:
         return not failed
 
     def verify(self):
-        return self.c.cli("verify").rc == 0
+        """A run that the WAL still has is repaired on the way."""
+        return self.c.cli("verify").rc == 0 and "run_repaired" not in self.node.log()
 
     def scrub(self):
         self.until(lambda: "scrub_finished" in self.node.log())
@@ -200,6 +201,9 @@ class Stage:
         self.until(lambda: "store_filled" in new.log() or (
             "store_not_filled" in new.log() and self.has_noticed()))
         is_filled = "store_filled" in new.log()
+        if is_filled and "store_has_gap" in self.node.log():  # the copy must name that gap, too
+            self.until(lambda: "records_lost" in new.log())
+            is_filled = False
         if is_filled:
             check_content(self.t, new, self.content)
         new.kill()
