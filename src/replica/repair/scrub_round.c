@@ -7,6 +7,7 @@
 #include "base/logger.h"
 #include "kafka/batches/packed.h"
 #include "replica/replica.h"
+#include "wal/manifest.h"
 
 enum {
     NEXT_ROUND_MS = 6 * 3600 * 1000,
@@ -173,6 +174,15 @@ static bool run_wal_slice(struct scrub_round *s) {
     return false;
 }
 
+static void check_manifest(struct scrub_round *s) {
+    struct wal_path dir;
+    struct manifest manifest;
+    replog_error err;
+    (void)snprintf(dir.text, sizeof dir.text, "%s/wal", s->options->dir);
+    if (manifest_load(s->options->io->disk, dir.text, &manifest, &err) == REPLOG_DATA_LOSS)
+        report(s, REPLOG_DATA_LOSS, &err);
+}
+
 /* Reports small files that the next start could not read. In a cluster, it then copies the log. */
 static void check_small_files(struct scrub_round *s) {
     static const char *const names[] = {"MANIFEST", "VOTE", "END", "LINEAGE"};
@@ -188,6 +198,8 @@ static void check_small_files(struct scrub_round *s) {
         if (disk->uncache) disk->uncache(file);
         if (disk->read(file, bytes, sizeof bytes, 0, &got, &err) == REPLOG_DATA_LOSS)
             report(s, REPLOG_DATA_LOSS, &err);
+        else if (i == 0)
+            check_manifest(s);
         disk->close(file);
     }
 }
