@@ -202,8 +202,8 @@ class Stage:
             "store_not_filled" in new.log() and self.has_noticed()))
         is_filled = "store_filled" in new.log()
         if is_filled and "store_has_gap" in self.node.log():  # the copy must name that gap, too
-            self.until(lambda: "records_lost" in new.log())
-            is_filled = False
+            self.until(lambda: "records_lost" in new.log() or "gap_filled" in self.node.log())
+            is_filled = "gap_filled" in self.node.log()
         if is_filled:
             check_content(self.t, new, self.content)
         new.kill()
