@@ -11,13 +11,15 @@
 enum { BATCH_BYTES = 1 << 20, SHOWN_BYTES = 64 };
 /* The cost of a start is the sum of these, and of its risk. */
 #define COST_OF_RANGE   UINT64_C(4)
+#define COST_OF_GETS    (UINT64_C(1) << 29) /* of a range of the catalog, if they all succeed */
 #define COST_OF_DOUBT   (UINT64_C(1) << 32)
 #define COST_OF_CATALOG (UINT64_C(1) << 33)
 
-/* Of a store that does not open. The first two probably have all entries. */
+/* Of the tables of a damaged store. The first two probably have all entries. */
 #define RISK_OF_EARLY_TABLES UINT64_C(1)
 #define RISK_OF_NO_LIST      UINT64_C(2)
 #define RISK_OF_LOST_TABLE   COST_OF_DOUBT
+#define RISK_OF_SUBSET       (COST_OF_DOUBT + COST_OF_DOUBT / 4) /* the whole store opens, too */
 #define RISK_OF_LOST_BULK    (COST_OF_DOUBT + COST_OF_DOUBT / 2)
 
 struct reader {
@@ -60,6 +62,7 @@ struct merge {
     struct store_batch batch;
     uint64_t cost;
     bool has_doubts;      /* about the keys that were fetched for the last range */
+    bool has_failed_gets; /* among them */
     replog_error failure; /* not OK: the merge has ended, but not at damage */
 };
 
@@ -193,9 +196,12 @@ static void fetch(struct merge *m, struct store_op op, bool is_of_start, struct 
     replog_status status = REPLOG_DATA_LOSS;
     for (size_t i = 0; i < m->j->n_readers && status && status != REPLOG_NOT_FOUND; i++)
         if (is_source(m, &m->j->readers[i])) status = get(m, &m->j->readers[i], &op, value);
+    if (status && status != REPLOG_NOT_FOUND && m->start->is_sound && !is_source(m, m->start))
+        status = get(m, m->start, &op, value);
     if (status && status != REPLOG_NOT_FOUND && m->start->is_sound &&
         (m->section == sections || m->section == log_keys))
         status = get_doubtful(m, &op, value);
+    m->has_failed_gets |= status && status != REPLOG_NOT_FOUND;
     if (status == REPLOG_OK) op.value = slice_of(value);
     if (status == REPLOG_OK || (status != REPLOG_NOT_FOUND && is_of_start)) put(m, &op);
 }
@@ -209,23 +215,34 @@ static void fetch_key(struct slice key, void *user) {
     buffer_free(&value);
 }
 
-static void fetch_range(struct merge *m, struct slice from, struct slice to) {
+static void fetch_table_keys(struct merge *m, const struct reader *r,
+                             const struct store_range *range) {
+    if (r->store->ops->each_table_key &&
+        !r->store->ops->each_table_key(r->store, range, fetch_key, m))
+        (void)error_no_memory(&m->failure, "a key");
+}
+
+/* Returns true if damage has ended the scan of a start that is no source of this section. */
+static bool fetch_range(struct merge *m, struct slice from, struct slice to) {
     const struct store_range range = {.from = from, .to = to, .is_of_logs = m->section != sections};
     struct buffer value = {0};
+    bool is_start_hidden = false;
     for (const struct reader *r = m->j->readers; r < m->j->readers + m->j->n_readers; r++) {
         struct store_scan *scan;
         struct store_op op;
         replog_error err;
-        if (is_source(m, r) && r->store->ops->each_table_key &&
-            !r->store->ops->each_table_key(r->store, &range, fetch_key, m))
-            (void)error_no_memory(&m->failure, "a key");
+        if (is_source(m, r)) fetch_table_keys(m, r, &range);
         if (!r->store || is_source(m, r)) continue;
         replog_status status = begin_scan(m, r, from, to, &scan, &op, &err);
         for (; !status; status = r->store->ops->scan_next(scan, &op, &err))
             fetch(m, op, r == m->start, &value);
         end_scan(m, r, scan, status, &err);
+        if (r != m->start || !r->is_sound || status == REPLOG_NOT_FOUND) continue;
+        fetch_table_keys(m, r, &range);
+        is_start_hidden = true;
     }
     buffer_free(&value);
+    return is_start_hidden;
 }
 
 static void show_key(const struct merge *m, const char *word, struct slice key,
@@ -252,7 +269,8 @@ static void show_key(const struct merge *m, const char *word, struct slice key,
 
 static void note_missing(struct merge *m, struct slice from, struct slice to) {
     struct buffer text = {0};
-    m->cost += m->section == catalog ? COST_OF_CATALOG : COST_OF_RANGE;
+    uint64_t catalog_cost = m->has_failed_gets ? COST_OF_CATALOG : COST_OF_GETS;
+    m->cost += m->section == catalog ? catalog_cost : COST_OF_RANGE;
     if (!m->to || !m->section->what) return;
     flush(m);
     if ((m->section == log_keys || m->section == sections) &&
@@ -286,7 +304,10 @@ static bool pass_range(struct merge *m, struct buffer *at) {
             buffer_free(&key);
         }
     }
-    if (m->to) fetch_range(m, slice_of(at), end.size_bytes ? slice_of(&end) : m->section->to);
+    m->has_failed_gets = false;
+    if (m->to || m->section == catalog)
+        has_source |=
+            fetch_range(m, slice_of(at), end.size_bytes ? slice_of(&end) : m->section->to);
     if (has_source &&
         (m->start->is_sound || (m->section->is_data && m->start->risk >= COST_OF_DOUBT)))
         note_missing(m, slice_of(at), slice_of(&end));
@@ -400,6 +421,7 @@ static void add_unsound_readers(struct job *j) {
         if (early) early->risk = RISK_OF_EARLY_TABLES;
         all->risk =
             all->store->lacks_tables || s->lacks_table ? RISK_OF_LOST_TABLE : RISK_OF_NO_LIST;
+        if (s->index && all->risk == RISK_OF_LOST_TABLE) all->risk = RISK_OF_SUBSET;
         most_entries = max_u64(most_entries, all->n_entries);
     }
     for (struct reader *r = first; r < j->readers + j->n_readers; r++)

@@ -298,22 +298,32 @@ def test_a_lone_member_loses_only_the_keys_of_a_damaged_block(t: Test) -> None:
     check_content(t, c[1], {**wanted, "keys of ''": got})
 
 
-def test_a_damaged_table_supplies_the_keys_that_a_block_of_another_one_spans(t: Test) -> None:
+@pytest.mark.parametrize("later_tables", [0, 1])
+def test_a_damaged_table_supplies_the_keys_that_a_block_of_another_one_spans(
+        t: Test, later_tables: int) -> None:
+    """A later table is intact and has the last seq, but it alone is no store."""
     c = filled(t, 1)
+    c.cli("truncate", "--upto", seq := c.status()["last_seq"]).ok()
+    wait(lambda: f"log_trimmed first_seq={seq + 1}" in c[1].log(), 20, "all records are in runs")
     stop(t, c)  # each stop writes a table
     c.start().ready()
     c.cli("append", "--file", "-", stdin=b"old0100x\tspanning\nold0400x\tv\n", call_ms=30000).ok()
     c.cli("append", "--delete", "old0200").ok()
     c.cli("truncate", "--upto", c.status()["last_seq"]).ok()
     wanted = stop(t, c)
+    for _ in range(later_tables):
+        c.start().ready()
+        wanted = stop(t, c)
     damage(c[1], "store/*.sst", b"spanning")
     damage(c[1], "store/*.sst", value_of(wanted, "", b"old0900"))
     accept(t, c[1])
     start(t, c[1])
     logs = Logs(t, c[1])
     got = {p.key: p.value for reply in logs.open("Scan") for p in reply.pairs}
-    for name in "plain", "keyed":
-        equal([(r.seq, r.key, r.value) for r in logs.read(name)], wanted[f"records of {name!r}"],
+    # A trim rewrites the first record of "keyed" at any time, also into the damaged block.
+    for name, skipped in ("plain", 0), ("keyed", 1):
+        records = wanted[f"records of {name!r}"][skipped:]
+        equal([(r.seq, r.key, r.value) for r in logs.read(name, from_seq=records[0][0])], records,
               f"the records of {name}")
     lost = [key for key, _, value in wanted["keys of ''"] if got.get(key) != value]
     sound(len([key for key in lost if b"old0100" < key < b"old0400" and b"x" not in key]) < 15,

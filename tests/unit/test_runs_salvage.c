@@ -237,6 +237,16 @@ static void a_damaged_block_costs_no_entry_of_another_table(void **state) {
     store_close(old);
 }
 
+/* Stands for tables that do not open on their own. */
+static bool list_no_key(struct store *s, const struct store_range *range,
+                        void (*visit)(struct slice key, void *user), void *user) {
+    (void)s;
+    (void)range;
+    (void)visit;
+    (void)user;
+    return true;
+}
+
 static void a_salvage_that_can_read_no_entry_frees_no_run(void **state) {
     (void)state;
     struct store_batch batch = {0};
@@ -247,6 +257,12 @@ static void a_salvage_that_can_read_no_entry_frees_no_run(void **state) {
     flip(0, 500);
     touch(path_of_file(1));
     struct store *old = open_old(), *index;
+    assert_int_equal(salvage_into(&index, old), REPLOG_OK);
+    assert_true(has_run(index, 0) && has_file(1));
+    store_close(index);
+    struct store_ops ops = *old->ops;
+    ops.each_table_key = list_no_key;
+    old->ops = &ops;
     replog_status status = salvage_into(&index, old);
     assert_true(has_run(old, 0) && has_file(1));
     assert_int_equal(status, REPLOG_NOT_FOUND);
