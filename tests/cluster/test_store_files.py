@@ -201,9 +201,9 @@ class Stage:
         self.until(lambda: "store_filled" in new.log() or (
             "store_not_filled" in new.log() and self.has_noticed()))
         is_filled = "store_filled" in new.log()
-        if is_filled and "store_has_gap" in self.node.log():  # the copy must name that gap, too
-            self.until(lambda: "records_lost" in new.log() or "gap_filled" in self.node.log())
-            is_filled = "gap_filled" in self.node.log()
+        if is_filled and "records_not_repaired" in self.node.log():  # the copy must name that gap
+            self.until(lambda: "records_lost" in new.log())
+            is_filled = False
         if is_filled:
             check_content(self.t, new, self.content)
         new.kill()
