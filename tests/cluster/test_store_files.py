@@ -163,7 +163,7 @@ class Stage:
 
     def verify(self):
         """A run that the WAL still has is repaired on the way."""
-        return self.c.cli("verify").rc == 0 and "run_repaired" not in self.node.log()
+        return self.c.cli("verify").rc == 0 and not self.has_noticed()
 
     def scrub(self):
         self.until(lambda: "scrub_finished" in self.node.log())
