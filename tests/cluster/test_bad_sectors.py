@@ -159,15 +159,21 @@ def test_a_single_member_reports_damage_that_its_caches_hide(t):
     equal((metric(node, "damaged"), metric(node, "scrub_errors_total")), (1, 2), "the metrics")
 
 
-def test_the_scrub_finds_a_flipped_bit_in_the_manifest(t):
+def test_the_scrub_mends_a_flipped_bit_in_the_manifest(t):
     c, node = filled(t, 1)
     node.extra += ["--scrub-start-ms", "2000"]
     node.start()
     c.leader()
-    flip(os.path.join(node.dir, "wal", "MANIFEST"), 40)
+    path = pathlib.Path(node.dir, "wal", "MANIFEST")
+    whole = path.read_bytes()
+    flip(path, 40)
     wait(lambda: "scrub_found_damage" in node.log(), 10, "the scrub finds the damage")
     check("MANIFEST" in node.log().split("scrub_found_damage")[1], "the log names the file")
     equal(metric(node, "scrub_errors_total"), 1, "the metric")
+    wait(lambda: path.read_bytes() == whole, 10, "the member writes the file again")
+    node.kill()
+    node.start()
+    c.cli("get", "k1200").ok()
 
 
 def test_the_scrub_reads_the_disk_and_not_the_page_cache(t):

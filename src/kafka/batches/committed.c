@@ -64,7 +64,7 @@ static replog_status check_inflation(struct walk *w, enum kafka_error error, enu
                : REPLOG_OK;
 }
 
-/* ---- The formats 0 and 1. Brokers still send what was stored before Kafka 0.11. */
+/* ---- The formats 0 and 1. Brokers still send records that were stored before Kafka 0.11. */
 
 struct message {
     uint64_t offset;

@@ -1,12 +1,14 @@
 #include "replica/repair/scrub_round.h"
 
 #include <stdio.h>
+#include <string.h>
 
 #include "base/clock.h"
 #include "base/hash.h"
 #include "base/logger.h"
 #include "kafka/batches/packed.h"
 #include "replica/replica.h"
+#include "replica/workers/write_worker.h"
 #include "wal/manifest.h"
 
 enum {
@@ -179,8 +181,9 @@ static void check_manifest(struct scrub_round *s) {
     struct manifest manifest;
     replog_error err;
     (void)snprintf(dir.text, sizeof dir.text, "%s/wal", s->options->dir);
-    if (manifest_load(s->options->io->disk, dir.text, &manifest, &err) == REPLOG_DATA_LOSS)
-        report(s, REPLOG_DATA_LOSS, &err);
+    if (manifest_load(s->options->io->disk, dir.text, &manifest, &err) != REPLOG_DATA_LOSS) return;
+    report(s, REPLOG_DATA_LOSS, &err);
+    write_worker_mend_manifest(s->options->writer);
 }
 
 /* Reports small files that the next start could not read. In a cluster, it then copies the log. */
@@ -198,7 +201,7 @@ static void check_small_files(struct scrub_round *s) {
         if (disk->uncache) disk->uncache(file);
         if (disk->read(file, bytes, sizeof bytes, 0, &got, &err) == REPLOG_DATA_LOSS)
             report(s, REPLOG_DATA_LOSS, &err);
-        else if (i == 0)
+        else if (strcmp(names[i], "MANIFEST") == 0)
             check_manifest(s);
         disk->close(file);
     }
