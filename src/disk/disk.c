@@ -61,6 +61,13 @@ replog_status disk_replace(const struct disk *disk, const char *dir, const char 
     return status;
 }
 
+void disk_uncache(const struct disk *disk, const char *path) {
+    struct disk_file *file = NULL;
+    if (!disk->uncache || disk->open(disk->ctx, path, DISK_READ, &file, NULL)) return;
+    disk->uncache(file);
+    disk->close(file);
+}
+
 struct wal_path disk_path(const char *dir, const char *name) {
     struct wal_path path;
     (void)snprintf(path.text, sizeof path.text, "%s/%s", dir, name);

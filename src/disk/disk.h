@@ -134,6 +134,9 @@ replog_status disk_remove_mark(const struct disk *disk, const char *dir, const c
 /* Returns DIR/NAME. */
 struct wal_path disk_path(const char *dir, const char *name);
 
+/* Makes the next read of a file reach the device, as far as the disk can. */
+void disk_uncache(const struct disk *disk, const char *path);
+
 /* Allocates memory for write_direct: aligned to pages, and in huge pages if available. Returns NULL
  * if out of memory. */
 uint8_t *disk_buffer_new(size_t size_bytes);

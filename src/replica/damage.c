@@ -125,7 +125,8 @@ void replica_report_store_damage(struct replica *r, const replog_error *err) {
 
 bool replica_is_damaged(const struct replica *r) {
     const struct damage *d = &r->damage;
-    return d->in_wal || d->tables != CONDITION_WHOLE || d->lacks_entries || holes_exist(&d->holes);
+    return d->in_wal || d->in_small_file || d->tables != CONDITION_WHOLE || d->lacks_entries ||
+           holes_exist(&d->holes);
 }
 
 struct holes *replica_holes(struct replica *r) {

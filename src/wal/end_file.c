@@ -74,10 +74,8 @@ static replog_status open_file(const struct disk *disk, const char *dir, struct 
     return status;
 }
 
-replog_status end_file_save(const struct disk *disk, const char *dir, struct end_file *f,
-                            struct wal_end end, replog_error *err) {
-    uint8_t slot[USED_BYTES];
-    uint64_t counter = f->counter + 1;
+static void encode(const struct end_file *f, uint64_t counter, struct wal_end end,
+                   uint8_t slot[USED_BYTES]) {
     memcpy(slot + 8, magic, sizeof magic);
     put_u32(slot + 12, VERSION);
     put_u64(slot + 16, counter);
@@ -87,6 +85,13 @@ replog_status end_file_save(const struct disk *disk, const char *dir, struct end
     put_u64(slot + 48, end.commit_seq);
     put_u64(slot + 56, end.has_diverged);
     put_u64(slot, hash64(slot + 8, USED_BYTES - 8));
+}
+
+replog_status end_file_save(const struct disk *disk, const char *dir, struct end_file *f,
+                            struct wal_end end, replog_error *err) {
+    uint8_t slot[USED_BYTES];
+    uint64_t counter = f->counter + 1;
+    encode(f, counter, end, slot);
     struct iovec piece = {slot, sizeof slot};
     replog_status status = f->file ? REPLOG_OK : open_file(disk, dir, f, err);
     if (!status) status = disk->write(f->file, &piece, 1, counter % 2 * SLOT_BYTES, err);
@@ -95,4 +100,16 @@ replog_status end_file_save(const struct disk *disk, const char *dir, struct end
     f->counter = counter;
     f->end = end;
     return REPLOG_OK;
+}
+
+replog_status end_file_replace(const struct disk *disk, const char *dir, struct end_file *f,
+                               replog_error *err) {
+    uint8_t bytes[FILE_BYTES] = {0};
+    const struct buffer content = {.data = bytes, .size_bytes = sizeof bytes};
+    bool renamed;
+    encode(f, f->counter, f->end, bytes + f->counter % 2 * SLOT_BYTES);
+    replog_status status = disk_replace(disk, dir, "END", &content, &renamed, err);
+    if (renamed && f->file) disk->close(f->file);
+    if (renamed) f->file = NULL;
+    return status;
 }

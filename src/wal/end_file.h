@@ -45,5 +45,8 @@ void end_file_match(struct end_file *f, const struct manifest *manifest);
 /* Writes `end`, and creates the file if necessary. It is durable on return. */
 replog_status end_file_save(const struct disk *disk, const char *dir, struct end_file *f,
                             struct wal_end end, replog_error *err);
+/* Replaces the file with a new one that has f->end. */
+replog_status end_file_replace(const struct disk *disk, const char *dir, struct end_file *f,
+                               replog_error *err);
 
 #endif

@@ -102,6 +102,7 @@ replog_status vote_load(const struct disk *disk, const char *path, bool read_onl
                                .incarnation = slots[best].incarnation,
                                .counter = slots[best].counter,
                                .first_slot = 1 - best,
+                               .has_both_slots = valid[0] && valid[1],
                                .vote = slots[best].vote,
                                .id = id,
                                .is_copy = !vote_is_file(&slots[best].id, &id)};
@@ -117,6 +118,30 @@ out:
 replog_status vote_save(struct vote_file *vote, struct wal_vote value, replog_error *err) {
     struct slot slot = {++vote->counter, vote->incarnation, value, vote->id};
     return write_slots(vote->disk, vote->file, vote->first_slot, &slot, err);
+}
+
+replog_status vote_replace(struct vote_file *vote, const char *dir, bool *renamed,
+                           replog_error *err) {
+    const struct disk *disk = vote->disk;
+    const struct wal_path temporary = disk_path(dir, "VOTE.tmp");
+    struct slot slot = {vote->counter + 1, vote->incarnation, vote->vote, {0}};
+    struct disk_file *file = NULL;
+    *renamed = false;
+    (void)disk->unlink(disk->ctx, temporary.text, NULL);
+    replog_status status = disk->open(disk->ctx, temporary.text, DISK_CREATE, &file, err);
+    if (status) return status;
+    status = disk->identify(file, &slot.id, err);
+    if (!status) status = write_slots(disk, file, 0, &slot, err);
+    if (!status) {
+        status = disk->rename(disk->ctx, temporary.text, disk_path(dir, "VOTE").text, err);
+        *renamed = status != REPLOG_RESOURCE_EXHAUSTED;
+    }
+    disk->close(*renamed ? vote->file : file);
+    if (!*renamed) return status;
+    vote->file = file;
+    vote->counter = slot.counter;
+    vote->id = slot.id;
+    return status ? status : disk->sync_dir(disk->ctx, dir, err);
 }
 
 void vote_close(struct vote_file *vote) {

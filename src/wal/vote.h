@@ -40,6 +40,7 @@ struct vote_file {
     struct disk_file *file; /* NULL: the file was loaded read-only */
     uint64_t incarnation, counter;
     uint64_t first_slot; /* index of the slot to be written first */
+    bool has_both_slots; /* both were valid when the file was loaded */
     struct wal_vote vote;
     struct disk_file_id id; /* of the file itself */
     bool is_copy;           /* `id` shows that the file is a copy, perhaps an old one; the next
@@ -59,6 +60,10 @@ replog_status vote_load(const struct disk *disk, const char *path, bool read_onl
 /* Writes both slots; they are durable on return. Does not update `vote->vote`: the caller does.
  * After an error the file may have the old vote or the new one. */
 replog_status vote_save(struct vote_file *vote, struct wal_vote value, replog_error *err);
+/* Replaces the file in `dir` with a new one that has `vote->vote`. *renamed as for disk_replace:
+ * if it is true, `vote` uses the new file. */
+replog_status vote_replace(struct vote_file *vote, const char *dir, bool *renamed,
+                           replog_error *err);
 void vote_close(struct vote_file *vote);
 
 #endif

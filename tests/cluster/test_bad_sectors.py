@@ -159,21 +159,41 @@ def test_a_single_member_reports_damage_that_its_caches_hide(t):
     equal((metric(node, "damaged"), metric(node, "scrub_errors_total")), (1, 2), "the metrics")
 
 
-def test_the_scrub_mends_a_flipped_bit_in_the_manifest(t):
+@pytest.mark.parametrize("name", ["MANIFEST", "VOTE", "END", "LINEAGE"])
+@pytest.mark.parametrize("how", ["flip", "sector"])
+def test_the_scrub_replaces_a_damaged_small_file(t, name, how):
     c, node = filled(t, 1)
-    node.extra += ["--scrub-start-ms", "2000"]
+    if name == "LINEAGE" or how == "sector":  # an adopted log knows its VOTE by the manifest
+        t.run(t.replog, "recover", node.dir).ok()
+    system = FaultySystem.of(node)
+    node.extra += ["--scrub-start-ms", "4000"]
     node.start()
     c.leader()
-    path = pathlib.Path(node.dir, "wal", "MANIFEST")
-    whole = path.read_bytes()
-    flip(path, 40)
-    wait(lambda: "scrub_found_damage" in node.log(), 10, "the scrub finds the damage")
-    check("MANIFEST" in node.log().split("scrub_found_damage")[1], "the log names the file")
-    equal(metric(node, "scrub_errors_total"), 1, "the metric")
-    wait(lambda: path.read_bytes() == whole, 10, "the member writes the file again")
+    path = pathlib.Path(node.dir, "wal", name)
+    wait(lambda: time.time() - path.stat().st_mtime > 1.5, 10, "the member has saved the file")
+    inode = path.stat().st_ino
+    for offset in {"END": (40, 4136), "LINEAGE": (3,)}.get(name, (40,)) if how == "flip" else ():
+        flip(path, offset)
+    if how == "sector":
+        system.break_sector(path, 0)
+    wait(lambda: path.stat().st_ino != inode, 10, "the member replaces the file")
+    check(name in node.log().split("scrub_found_damage")[1], "the log names the file")
+    equal((metric(node, "damaged"), metric(node, "scrub_errors_total")), (0, 1), "the metrics")
     node.kill()
     node.start()
     c.cli("get", "k1200").ok()
+
+
+def test_a_small_file_that_stays_unreadable_makes_a_member_damaged(t):
+    c, node = filled(t, 1)
+    system = FaultySystem.of(node)
+    node.extra += ["--scrub-start-ms", "2000"]
+    node.start()
+    c.leader()
+    system.fail_reads("/wal/VOTE")
+    wait(lambda: c.status()["health"]["state"] == "damaged", 15, "the health shows the damage")
+    system.heal("eio")
+    wait(lambda: not metric(node, "damaged"), 20, "the member is whole again")
 
 
 def test_the_scrub_reads_the_disk_and_not_the_page_cache(t):

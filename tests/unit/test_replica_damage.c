@@ -212,6 +212,29 @@ static void known_damage_outlasts_a_restart(void **state) {
     }
 }
 
+static void small_files_are_written_again_from_memory(void **state) {
+    (void)state;
+    static const char *const names[] = {"MANIFEST", "VOTE", "END"};
+    for (size_t i = 0; i < 2 * (sizeof names / sizeof names[0]); i++) {
+        const struct wal_path path = disk_path(SIM_LOG_DIR, names[i / 2]);
+        struct disk_mem *mem = member(1)->disk.mem;
+        const struct disk *disk = disk_mem_table(mem);
+        w->sim->scrub_ms = 3000;
+        harm_stop_all(w);
+        world_start(w, 1);
+        world_run(w, 2500);
+        assert_int_equal(
+            i % 2 ? disk->unlink(disk->ctx, path.text, NULL) : disk_mem_shorten(mem, path.text, 20),
+            REPLOG_OK);
+        world_run(w, 10000);
+        assert_false(replica_is_damaged(member(1)->replica));
+        sim_member_end(member(1), SIM_POWER, DISK_LOSE_ALL);
+        world_start(w, 1);
+        assert_whole();
+        assert_int_equal(count_asides(), 0);
+    }
+}
+
 static void assert_only_one_is_lost(void) {
     assert_true(harm_heals(w, HEAL_MS));
     for (uint64_t id = 1; id <= w->n; id++)
@@ -354,6 +377,8 @@ int main(int argc, char **argv) {
         TEST(known_damage_outlasts_a_restart),
         TEST(a_lost_record_blocks_no_copy_and_can_be_accepted),
         TEST(no_record_is_called_lost_while_a_member_is_away),
+        cmocka_unit_test_setup_teardown(small_files_are_written_again_from_memory, start_alone,
+                                        finish),
         cmocka_unit_test_teardown(what_is_intact_on_some_disk_survives_any_harm, finish)};
     if (argc > 1) cmocka_set_test_filter(argv[1]);
     return cmocka_run_group_tests(tests, NULL, NULL);

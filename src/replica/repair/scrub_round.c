@@ -8,8 +8,6 @@
 #include "base/logger.h"
 #include "kafka/batches/packed.h"
 #include "replica/replica.h"
-#include "replica/workers/write_worker.h"
-#include "wal/manifest.h"
 
 enum {
     NEXT_ROUND_MS = 6 * 3600 * 1000,
@@ -176,35 +174,9 @@ static bool run_wal_slice(struct scrub_round *s) {
     return false;
 }
 
-static void check_manifest(struct scrub_round *s) {
-    struct wal_path dir;
-    struct manifest manifest;
-    replog_error err;
-    (void)snprintf(dir.text, sizeof dir.text, "%s/wal", s->options->dir);
-    if (manifest_load(s->options->io->disk, dir.text, &manifest, &err) != REPLOG_DATA_LOSS) return;
-    report(s, REPLOG_DATA_LOSS, &err);
-    write_worker_mend_manifest(s->options->writer);
-}
-
-/* Reports small files that the next start could not read. In a cluster, it then copies the log. */
 static void check_small_files(struct scrub_round *s) {
-    static const char *const names[] = {"MANIFEST", "VOTE", "END", "LINEAGE"};
-    const struct disk *disk = s->options->io->disk;
-    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
-        struct wal_path path;
-        struct disk_file *file = NULL;
-        uint8_t bytes[SMALL_FILE_BYTES];
-        size_t got;
-        replog_error err;
-        (void)snprintf(path.text, sizeof path.text, "%s/wal/%s", s->options->dir, names[i]);
-        if (disk->open(disk->ctx, path.text, DISK_READ, &file, NULL) != REPLOG_OK) continue;
-        if (disk->uncache) disk->uncache(file);
-        if (disk->read(file, bytes, sizeof bytes, 0, &got, &err) == REPLOG_DATA_LOSS)
-            report(s, REPLOG_DATA_LOSS, &err);
-        else if (strcmp(names[i], "MANIFEST") == 0)
-            check_manifest(s);
-        disk->close(file);
-    }
+    replog_error err;
+    if (small_file_mender_check(&s->small_files, &err)) report(s, REPLOG_DATA_LOSS, &err);
 }
 
 /* ---- The store */
@@ -336,6 +308,7 @@ void scrub_round_init(struct scrub_round *s, const struct scrub_worker_options *
     *s = (struct scrub_round){.options = options,
                               .due_ms = now_ms + options->first_round_ms,
                               .saved_ms = now_ms,
+                              .small_files = {.options = options},
                               .walk = {.visit = check_batch, .user = s}};
     options->stats->scrubbed_ms = (int64_t)now_ms;
     read_file(s);

@@ -8,7 +8,7 @@
 #ifndef REPLICA_REPAIR_SCRUB_ROUND_H
 #define REPLICA_REPAIR_SCRUB_ROUND_H
 
-#include "replica/repair/scrub_worker.h"
+#include "replica/repair/small_file_mender.h"
 #include "state/entries/continuity.h"
 
 enum scrub_phase { SCRUB_RESTS, SCRUB_WAL, SCRUB_TABLES, SCRUB_HISTORY };
@@ -29,6 +29,7 @@ struct scrub_round {
     unsigned slices; /* since the reader was opened */
     struct buffer table_position;
     struct continuity_walk walk;
+    struct small_file_mender small_files;
 };
 
 /* Borrows the options, and reads the file. */

@@ -1,6 +1,5 @@
 #include "replica/repair/scrub_worker.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/clock.h"
@@ -29,7 +28,6 @@ struct scrub_worker {
     struct wal_mender *repair;
     struct history_mender *mender;
     struct remedy *remedy;
-    bool has_saved_successor;
 };
 
 uint64_t scrub_worker_save_end(struct scrub_worker *s) {
@@ -42,29 +40,12 @@ uint64_t scrub_worker_save_end(struct scrub_worker *s) {
     return pause_ms;
 }
 
-/* Keeps a cluster that was replaced stopped, also after a restart while its successor is away. */
-static void save_successor(struct scrub_worker *s) {
-    const struct scrub_worker_options *o = &s->options;
-    struct replica_view view;
-    struct lineage lineage;
-    struct wal_path dir;
-    if (s->has_saved_successor) return;
-    replica_view(o->replica, &view);
-    if (!view.successor_id) return;
-    (void)snprintf(dir.text, sizeof dir.text, "%s/wal", o->dir);
-    if (lineage_load(o->io->disk, dir.text, view.cluster_id, &lineage, NULL) != REPLOG_OK) return;
-    lineage.successor = view.successor_id;
-    s->has_saved_successor =
-        lineage_save(o->io->disk, dir.text, view.cluster_id, &lineage, NULL) == REPLOG_OK;
-}
-
 static uint64_t step(void *user) {
     struct scrub_worker *s = user;
     struct replica *r = s->options.replica;
     uint64_t seq;
     if (atomic_load(&s->stop)) return WORKER_ENDS;
     time_file_save(s->options.time_file, false);
-    save_successor(s);
     uint64_t wait_ms = remedy_step(s->remedy);
     if (atomic_load(&r->must_restart)) return WORKER_SLEEPS;
     room_maker_step(&s->room);
@@ -72,6 +53,7 @@ static uint64_t step(void *user) {
     uint64_t end_ms = now_ms < s->end_due_ms ? s->end_due_ms - now_ms : scrub_worker_save_end(s);
     wait_ms = min_u64(min_u64(wait_ms, end_ms), age_file_save(s->options.ages, false));
     wait_ms = min_u64(wait_ms, scrub_round_step(&s->round));
+    wait_ms = min_u64(wait_ms, small_file_mender_step(&s->round.small_files));
     wait_ms = min_u64(wait_ms, history_mender_step(s->mender));
     wait_ms = min_u64(wait_ms, leftovers_step(&s->leftovers));
     wait_ms = min_u64(wait_ms, eraser_step(&s->eraser));

@@ -34,8 +34,8 @@ void write_worker_repair(struct write_worker *w, struct wal_repair *repair,
                          struct wal_repair_outcome *outcome);
 /* Does the same with wal_erase_unused. */
 void write_worker_erase(struct write_worker *w, struct wal_repair_outcome *outcome);
-/* Queues wal_mend_manifest. Any thread. */
-void write_worker_mend_manifest(struct write_worker *w);
+/* Queues wal_renew_identity. Any thread. */
+void write_worker_renew_identity(struct write_worker *w);
 /* Changes reserve_bytes. Any thread. */
 void write_worker_set_reserve(struct write_worker *w, uint64_t reserve_bytes);
 size_t write_worker_queue_bytes(struct write_worker *w);
