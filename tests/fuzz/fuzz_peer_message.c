@@ -76,10 +76,7 @@ static void same_as_protobuf_c(const struct peer_msg *m, const uint8_t *bytes, s
     if (!p) return;
     const struct raft_msg *r = &m->raft;
     CHECK(p->term == r->term);
-    if (m->kind == PEER_RAFT && r->type == RAFT_APPEND_REPLY && r->ok) {
-        CHECK(r->durable_seq == (p->durable_seq ? p->durable_seq : p->seq));
-        CHECK(r->match_seq == (p->match_seq ? p->match_seq : p->seq_term));
-    } else if (m->kind == PEER_READ_ANSWER) {
+    if (m->kind == PEER_READ_ANSWER) {
         CHECK(m->read_index.seq == p->seq && m->read_index.ok == !!p->ok);
     } else {
         CHECK(p->seq == r->seq && p->seq_term == r->seq_term);

@@ -85,8 +85,11 @@ static void fill_gap(struct fuzz *f) {
     }
     uint8_t *exact = fuzz_exact(offered.data, offered.size_bytes);
     (void)hole_take(&h, (struct slice){exact, offered.size_bytes}, NULL);
-    CHECK(is_changed || hole_is_ready(&h) == !omitted);
-    CHECK(!hole_is_ready(&h) || h.items.size_bytes == all.size_bytes);
+    /* A source may fill the end of a gap. The blocks must follow each other up to there. */
+    const bool has_end = (omitted & (omitted + 1)) == 0 && offered.size_bytes;
+    CHECK(is_changed || hole_is_ready(&h) == has_end);
+    CHECK(!hole_is_ready(&h) ||
+          h.items.size_bytes * h.after.bytes == all.size_bytes * (h.after.bytes - h.begin.bytes));
     free(exact);
     buffer_free(&h.items);
     buffer_free(&offered);
