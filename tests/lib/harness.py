@@ -121,6 +121,7 @@ def put_back(saved, directory):
 
 CRASHES = [-number for number in verdict.CRASH_SIGNALS]
 SETPRIV = shutil.which("setpriv")
+CHILD_VARIABLES = {}  # spawn adds them to the environment
 _children = set()  # that run, or have crashed
 
 
@@ -130,7 +131,11 @@ def spawn(argv, **kwargs):
                                  if p.returncode not in (None, *CRASHES)])
     # With preexec_fn, Python code runs after fork(), and can wait for ever for a lock of another
     # thread. But a preloaded library in `env` is not meant for setpriv.
-    if kwargs.get("env") is None and SETPRIV and shutil.which(argv[0]):
+    has_own_env = kwargs.get("env") is not None
+    if CHILD_VARIABLES:
+        kwargs["env"] = {**os.environ, **CHILD_VARIABLES} if not has_own_env else {
+            **CHILD_VARIABLES, **kwargs["env"]}
+    if not has_own_env and SETPRIV and shutil.which(argv[0]):
         process = subprocess.Popen([SETPRIV, "--pdeathsig", "KILL", *argv], **kwargs)
         process.args = argv
     else:

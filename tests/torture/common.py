@@ -97,14 +97,15 @@ class Torture(harness.Test):
 
 @contextlib.contextmanager
 def environment(**variables):
-    """Sets environment variables for processes that are started inside this context."""
-    before = dict(os.environ)
-    os.environ.update(variables)
+    """Sets environment variables for processes that are started inside this context. Leaves those
+    of this process alone, because threads of gRPC read them at any time."""
+    before = dict(harness.CHILD_VARIABLES)
+    harness.CHILD_VARIABLES.update(variables)
     try:
         yield
     finally:
-        os.environ.clear()
-        os.environ.update(before)
+        harness.CHILD_VARIABLES.clear()
+        harness.CHILD_VARIABLES.update(before)
 
 
 def other_disk(t, how):
