@@ -26,7 +26,7 @@ struct reader {
     struct store *store; /* NULL: the empty state before seq 1 */
     const char *dir;
     uint64_t seq, whole_seq;
-    bool is_sound;            /* false: it has STORE_INTACT_TABLES or STORE_EARLY_TABLES */
+    bool is_sound;            /* false: it has STORE_INTACT_TABLES or a later access */
     uint64_t n_entries, risk; /* of one that is not sound */
     bool has_ends; /* the WAL has the blocks that the states of its logs may lack (runs/ends.h) */
 };
@@ -415,7 +415,9 @@ static void add_unsound_readers(struct job *j) {
     struct reader *const first = j->readers + j->n_readers;
     uint64_t most_entries = 0;
     for (const struct place *s = j->sources; s < j->sources + j->n_sources; s++) {
-        struct reader *all = has_state(j, s) ? add_tables(j, s, STORE_INTACT_TABLES) : NULL;
+        /* A store that opens knows which keys a damaged block may have deleted. */
+        enum store_access access = s->index ? STORE_INTACT_TABLES : STORE_INTACT_BLOCKS;
+        struct reader *all = has_state(j, s) ? add_tables(j, s, access) : NULL;
         if (!all) continue;
         struct reader *early = add_tables(j, s, STORE_EARLY_TABLES);
         if (early) early->risk = RISK_OF_EARLY_TABLES;

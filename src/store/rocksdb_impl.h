@@ -130,8 +130,8 @@ bool rocks_each_table_key(struct store *s, const struct store_range *range,
                           void (*visit)(struct slice key, void *user), void *user);
 replog_status rocks_open_intact(struct store *s, struct slice from, struct slice to,
                                 struct store **intact, replog_error *err);
-/* Opens the store in `dir` with STORE_INTACT_TABLES or STORE_EARLY_TABLES. */
-replog_status rocks_open_tables(const char *dir, bool is_early, struct store **intact,
+/* Opens the store in `dir` with STORE_INTACT_TABLES or a later access. */
+replog_status rocks_open_tables(const char *dir, enum store_access access, struct store **intact,
                                 replog_error *err);
 /* Returns the options of a store, which the caller destroys. Also sets *cache. */
 rocksdb_options_t *rocks_default_options(rocksdb_cache_t **cache);

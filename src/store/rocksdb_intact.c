@@ -218,14 +218,42 @@ static replog_status find_early_end(const char *dir, const char *second, uint64_
     return status;
 }
 
-replog_status rocks_open_tables(const char *dir, bool is_early, struct store **intact,
+struct mending {
+    const char *dir, *second;
+    bool has_damage, has_failed;
+};
+
+static void mend_table(const char *name, void *user) {
+    struct mending *m = user;
+    const struct wal_path table = disk_path(m->dir, name), link = disk_path(m->second, name);
+    if (!rocks_is_table(name) || rocks_table_is_intact(table.text)) return;
+    m->has_damage = true;
+    m->has_failed |=
+        (unlink(link.text) && errno != ENOENT) || !rocks_table_copy_intact(table.text, link.text);
+}
+
+/* Replaces the links to damaged tables with copies of their intact blocks. */
+static replog_status mend_tables(struct mending *m, replog_error *err) {
+    const struct disk *disk = disk_posix();
+    replog_status status = disk->list(disk->ctx, m->dir, mend_table, m, err);
+    if (status || !m->has_failed) return status;
+    return error_set(err, REPLOG_RESOURCE_EXHAUSTED,
+                     "store: cannot copy a damaged table to %s: free some disk space", m->second);
+}
+
+replog_status rocks_open_tables(const char *dir, enum store_access access, struct store **intact,
                                 replog_error *err) {
+    const bool is_early = access == STORE_EARLY_TABLES;
     const struct wal_path all = disk_path(dir, STORE_INTACT_DIR);
     const struct wal_path second = is_early ? disk_path(all.text, "early") : all;
     uint64_t end = UINT64_MAX;
     replog_status status = is_early ? find_early_end(dir, second.text, &end, err) : REPLOG_OK;
     if (status == REPLOG_OK) status = link_tables(dir, end, second.text, err);
-    return finish(second.text, status, true, intact, err);
+    struct mending m = {.dir = dir, .second = second.text};
+    if (status == REPLOG_OK && access == STORE_INTACT_BLOCKS) status = mend_tables(&m, err);
+    status = finish(second.text, status, true, intact, err);
+    if (status == REPLOG_OK) (*intact)->lacks_tables |= m.has_damage;
+    return status;
 }
 
 /* ---- The keys of single tables */

@@ -2,6 +2,7 @@
 #ifndef STORE_ROCKSDB_TABLE_H
 #define STORE_ROCKSDB_TABLE_H
 
+#include <stdbool.h>
 #include <stddef.h>
 
 #ifdef __cplusplus
@@ -18,6 +19,12 @@ struct rocks_key {
  * table does not open or memory runs out. */
 void rocks_table_each(const char *path, struct rocks_key first, struct rocks_key end,
                       void (*visit)(struct rocks_key key, void *user), void *user);
+
+/* Reads a whole table, and returns true if all its checksums are right. */
+bool rocks_table_is_intact(const char *path);
+/* Writes the keys with a value to a new table, except those of damaged blocks, and perhaps those
+ * between two that are close. Without any, it creates no file. Returns false if it cannot write. */
+bool rocks_table_copy_intact(const char *path, const char *copy_path);
 
 #ifdef __cplusplus
 }

@@ -177,7 +177,7 @@ struct store {
     /* Only with STORE_TO_READ: its directory has tables that it does not use. A crash leaves those,
      * and so does a list of tables that has lost its end. STORE_TO_WRITE deletes them. */
     bool has_unlisted_tables;
-    bool lacks_tables; /* only with STORE_INTACT_TABLES: damaged ones were left out */
+    bool lacks_tables; /* only in such a second store: some tables are damaged */
 };
 
 enum store_access {

@@ -685,7 +685,7 @@ replog_status store_rocksdb_open(const struct store_rocksdb_options *options, st
     uint64_t cache_bytes =
         options->block_cache_bytes ? options->block_cache_bytes : DEFAULT_BLOCK_CACHE_BYTES;
     if (options->access >= STORE_INTACT_TABLES)
-        return rocks_open_tables(options->dir, options->access == STORE_EARLY_TABLES, store, err);
+        return rocks_open_tables(options->dir, options->access, store, err);
     bool writes = options->access == STORE_TO_WRITE;
     replog_status status = writes ? make_dir(options->dir, err) : REPLOG_OK;
     if (!status) status = rocks_check_current(options->dir, writes, err);

@@ -298,6 +298,24 @@ def test_a_lone_member_loses_only_the_keys_of_a_damaged_block(t: Test) -> None:
     check_content(t, c[1], {**wanted, "keys of ''": got})
 
 
+def test_a_store_that_does_not_open_loses_only_the_keys_of_a_damaged_block(t: Test) -> None:
+    c = filled(t, 1)
+    c.cli("truncate", "--upto", c.status()["last_seq"]).ok()
+    stop(t, c)
+    c.start().ready()
+    c.cli("append", "old0100", "newer").ok()
+    c.cli("append", "--delete", "old0200").ok()
+    c.cli("truncate", "--upto", c.status()["last_seq"]).ok()
+    wanted = stop(t, c)
+    damage(c[1], "store/*.sst", value_of(wanted, "", b"old0500"))
+    pathlib.Path(c[1].dir, "store/CURRENT").write_bytes(b"damaged")
+    check(any("the proof" in gap for gap in accept(t, c[1])), "the doubt is listed")
+    start(t, c[1])
+    keys = {(key, value) for key, _, value in wanted["keys of ''"]}
+    got = {(p.key, p.value) for reply in Logs(t, c[1]).open("Scan") for p in reply.pairs}
+    sound(got < keys and len(keys - got) < 30, f"{len(got & keys)} of {len(keys)} keys are right")
+
+
 @pytest.mark.parametrize("later_tables", [0, 1])
 def test_a_damaged_table_supplies_the_keys_that_a_block_of_another_one_spans(
         t: Test, later_tables: int) -> None:

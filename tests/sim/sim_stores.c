@@ -261,7 +261,8 @@ replog_status sim_disk_open_store(struct sim_disk *disk, const char *dir, enum s
         return error_set(err, REPLOG_NOT_FOUND, "there is no store in %s", dir);
     if (!s) s = sim_store_new(disk, dir);
     if (s->exists && cannot_read(&s->base)) return fail_read(err);
-    if (rot_of(&s->base)->stays_shut && access != STORE_INTACT_TABLES)
+    if (rot_of(&s->base)->stays_shut && access != STORE_INTACT_TABLES &&
+        access != STORE_INTACT_BLOCKS)
         return error_set(err, REPLOG_DATA_LOSS, "the list of the store's tables is damaged");
     store_mem_crash(s->inner); /* it was closed */
     s->exists = true;
