@@ -29,7 +29,7 @@ enum condition condition_of(replog_status status, const replog_error *err);
 
 struct damage {
     atomic_bool in_wal;
-    atomic_bool in_small_file; /* that could not be replaced; each start reads these itself */
+    atomic_bool in_small_file;      /* that could not be replaced; each start reads these itself */
     _Atomic(enum condition) tables; /* of a store that is open */
     _Atomic uint64_t n_table_errors;
     atomic_bool stops_writes;  /* the store applies nothing any more */

@@ -228,6 +228,7 @@ def after_a_disaster(t, m, appends):
     m.run(1, page("A disk returns wrong data", "runbooks")[0])
     appends.go_on()
     moment, before = time.time(), appends.count()
+    time.sleep(1)  # the backup must have a record after the time to restore
     appends.go_on()
     appends.process.kill()
     following.send_signal(signal.SIGINT)

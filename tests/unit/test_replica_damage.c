@@ -223,9 +223,9 @@ static void small_files_are_written_again_from_memory(void **state) {
         harm_stop_all(w);
         world_start(w, 1);
         world_run(w, 2500);
-        assert_int_equal(
-            i % 2 ? disk->unlink(disk->ctx, path.text, NULL) : disk_mem_shorten(mem, path.text, 20),
-            REPLOG_OK);
+        assert_int_equal(i % 2 ? disk->unlink(disk->ctx, path.text, NULL)
+                               : disk_mem_shorten(mem, path.text, 20),
+                         REPLOG_OK);
         world_run(w, 10000);
         assert_false(replica_is_damaged(member(1)->replica));
         sim_member_end(member(1), SIM_POWER, DISK_LOSE_ALL);
