@@ -136,6 +136,12 @@ static double estimate(const struct import *im, const struct import_partition *p
     return (double)log->info.bytes + offset_bytes * (double)(p->end - p->next);
 }
 
+/* Returns the size of the compacted part of a copy, which the log's `bytes` omit. */
+static double kept_bytes(const struct import *im, const struct import_partition *p) {
+    const struct listed_log *log = catalog_log(&im->catalog, slice_of_text(partition_log(p).text));
+    return log ? (double)log->info.key_bytes : 0;
+}
+
 static replog_status print_space(struct import *im, replog_error *err) {
     struct sample *samples = calloc(im->n_partitions, sizeof *samples);
     char text[QUANTITY_BYTES];
@@ -153,7 +159,7 @@ static replog_status print_space(struct import *im, replog_error *err) {
             double part = estimate(im, p, largest, samples);
             topic_settings_check_size(im, p, (uint64_t)part, true);
             n += p->end - p->low;
-            size += part;
+            size += part + kept_bytes(im, p);
         }
         import_say(im, "topic", t->name,
                    "%zu partitions, %" PRIu64

@@ -1,6 +1,8 @@
 """Tests that replog-import compacts no record that a group has yet to read. Another replog is the
 source."""
 
+import os
+import re
 import time
 
 import pytest
@@ -45,6 +47,20 @@ def test_old_records_stay_from_the_lowest_position_on(t):
     ledger.seek("bills", 8, 6, 10)
     ledger.imp.call("finish").ok()
     ledger.check_compacted(3, 6, 0)
+
+
+@pytest.mark.long
+def test_plan_counts_the_compacted_part_of_a_copy(t):
+    ledger = Ledger(t)
+    for i in range(40):
+        ledger.k.produce("a", batch([Record(b"%d" % i, os.urandom(10240), (), PAST)]))
+    ledger.imp.start().await_copied(70).stop()
+
+    def has_the_size():
+        text = findings(ledger.imp.call("plan").ok(), "topic")["a"]
+        return bool(re.search(r"~[3-9]\d\d\.\d KiB", text)) or text
+
+    becomes(has_the_size, True, 20, "the space for 400 KiB")
 
 
 @pytest.mark.long
