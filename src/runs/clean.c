@@ -112,6 +112,7 @@ static replog_status split(struct step *s, struct floor_work *work, struct run_p
         later.bytes = rest;
     later.first_seq = item.key_seq;
     f->from_seq = f->goal.seq - 1;
+    run->outline = (struct history_outline){0}; /* it would reach beyond the new key */
     run_put(&s->batch, (struct run_place){f->id, f->from_seq}, run);
     run_put(&s->batch, last, &later);
     work->is_split = true;

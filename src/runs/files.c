@@ -14,9 +14,10 @@
 #include "runs/runs.h"
 #include "state/entries/history.h"
 
-/* Each write to a file of runs delays the writes of the WAL. So a chunk is written in parts of
- * GENTLE_BYTES, unless the writer is hurried. */
-enum { CHUNK_BYTES = 256 << 10, GENTLE_BYTES = 64 << 10 };
+/* Each write to a file of runs delays the writes of the WAL. So a calm writer collects CALM_BYTES,
+ * and writes them in parts of GENTLE_BYTES. A hurried one writes a whole chunk, which the system
+ * splits into requests that are in flight together. */
+enum { CHUNK_BYTES = 2 << 20, CALM_BYTES = 256 << 10, GENTLE_BYTES = 64 << 10 };
 /* After PACK_TRIES runs in a row that LZ4 does not shrink, only one run in PACK_EVERY is tried. */
 enum { PACK_TRIES = 4, PACK_EVERY = 16 };
 /* After one such run, a large run is only tried if LZ4 shrinks a sample of it. */
@@ -122,9 +123,11 @@ static replog_status begin_file(struct run_writer *w, replog_error *err) {
 static replog_status write_pieces(struct run_writer *w, replog_error *err) {
     const struct disk *disk = w->dir->disk;
     uint64_t offset = w->size_bytes - w->unwritten_bytes;
-    bool is_gentle = !w->is_hurried && w->n_pieces == 1;
-    replog_status status =
-        is_gentle ? REPLOG_OK : disk->write_direct(w->file, w->pieces, w->n_pieces, offset, err);
+    bool is_paged = w->demand && cache_demand_take(w->demand, w->unwritten_bytes);
+    bool is_gentle = !is_paged && !w->is_hurried && w->n_pieces == 1;
+    replog_status status = is_gentle ? REPLOG_OK
+                                     : (is_paged ? disk->write : disk->write_direct)(
+                                           w->file, w->pieces, w->n_pieces, offset, err);
     for (size_t at = 0; is_gentle && !status && at < w->unwritten_bytes; at += GENTLE_BYTES) {
         const struct iovec part = {(uint8_t *)w->pieces->iov_base + at,
                                    min_u64(GENTLE_BYTES, w->unwritten_bytes - at)};
@@ -143,7 +146,8 @@ static replog_status add_pages(struct run_writer *w, const uint8_t *pages, size_
         w->pieces[w->n_pieces++] = (struct iovec){(void *)pages, size_bytes};
     w->size_bytes += size_bytes;
     w->unwritten_bytes += size_bytes;
-    bool is_full = w->unwritten_bytes >= CHUNK_BYTES || w->n_pieces == RUN_WRITER_PIECES;
+    bool is_full = w->unwritten_bytes >= (w->is_hurried ? CHUNK_BYTES : CALM_BYTES) ||
+                   w->n_pieces == RUN_WRITER_PIECES;
     return is_full ? write_pieces(w, err) : REPLOG_OK;
 }
 

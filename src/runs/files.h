@@ -2,6 +2,7 @@
 #ifndef RUNS_FILES_H
 #define RUNS_FILES_H
 
+#include "disk/cache_demand.h"
 #include "disk/disk.h"
 #include "runs/format.h"
 
@@ -23,12 +24,13 @@ replog_status run_file_open(const struct run_dir *dir, uint64_t number, enum dis
 /* Drops all files from the page cache. */
 void run_dir_uncache(const struct run_dir *dir);
 
-enum { RUN_WRITER_PIECES = 16 };
+enum { RUN_WRITER_PIECES = 64 };
 /* Writes the runs of one file. The caller sets `dir` and `number`. The file is created with its
  * first run. */
 struct run_writer {
     const struct run_dir *dir;
     uint64_t number;
+    struct cache_demand *demand; /* may be NULL */
     /* is_hurried: write in larger steps. skips_packing: do not compress. The caller may change both
      * between runs. */
     bool is_hurried, skips_packing;

@@ -91,6 +91,12 @@ void run_put(struct store_batch *b, struct run_place last, const struct run *run
     buffer_u64(value, run->raw_bytes);
     buffer_u64(value, run->stored_bytes);
     buffer_u64(value, run->hash);
+    const struct history_outline *o = &run->outline;
+    const uint64_t outline[] = {o->first_seq,    o->last_us,        o->before.data_seq,
+                                o->before.bytes, o->before.records, o->after.bytes,
+                                o->after.records};
+    for (size_t i = 0; o->first_seq && i < sizeof outline / sizeof outline[0]; i++)
+        buffer_u64(value, outline[i]);
 }
 
 replog_status run_decode(const struct store_op *entry, struct run *run, replog_error *err) {
@@ -103,6 +109,19 @@ replog_status run_decode(const struct store_op *entry, struct run *run, replog_e
         run->raw_bytes = cursor_u64(&c);
         run->stored_bytes = cursor_u64(&c);
         run->hash = cursor_u64(&c);
+    }
+    if (run->file && c.offset < c.size_bytes) {
+        struct history_outline *o = &run->outline;
+        o->first_seq = cursor_u64(&c);
+        o->last_us = cursor_u64(&c);
+        o->before.data_seq = cursor_u64(&c);
+        o->before.bytes = cursor_u64(&c);
+        o->before.records = cursor_u64(&c);
+        o->after.bytes = cursor_u64(&c);
+        o->after.records = cursor_u64(&c);
+        o->last_seq = run_place_of(entry->type, entry->key).seq;
+        o->is_one_block = run->first_seq == o->last_seq;
+        o->after.data_seq = run->data_seq;
     }
     if (c.failed || entry->seq != RUN_ENTRY_SEQ || run->stored_bytes > run->raw_bytes ||
         run->raw_bytes > INT32_MAX)
@@ -128,6 +147,28 @@ void run_item_append(struct buffer *out, const struct run_item *item) {
 struct run_item run_item_at(const uint8_t *from) {
     return (struct run_item){
         get_u64(from), get_u64(from + 8), {from + RUN_ITEM_HEAD_BYTES, get_u32(from + 16)}};
+}
+
+/* Decodes an item without the check of its hash. */
+static bool peek(const struct run_item *item, struct history_block *b) {
+    const struct slice value = item->value;
+    if (value.size_bytes < HISTORY_MARK_BYTES) return false;
+    b->before = (struct log_mark){.data_seq = item->entry_seq,
+                                  .bytes = get_u64(value.data),
+                                  .records = get_u64(value.data + 8)};
+    return !block_peek(value.data + HISTORY_MARK_BYTES, value.size_bytes - HISTORY_MARK_BYTES,
+                       &b->header, NULL);
+}
+
+struct history_outline run_outline_of(const struct run_item *first, const struct run_item *last) {
+    struct history_block a, b;
+    /* The entry has data_seq only for a last block with a PUT or DELETE. */
+    if (!peek(first, &a) || !peek(last, &b) || !block_data_seq(&b.header))
+        return (struct history_outline){0};
+    return (struct history_outline){.first_seq = a.header.first_seq,
+                                    .last_us = b.header.timestamp_us,
+                                    .before = a.before,
+                                    .after = history_mark_after(&b)};
 }
 
 bool run_item_take(struct slice *rest, struct run_item *item) {

@@ -86,6 +86,9 @@ struct run {
     uint64_t raw_bytes;    /* of its blocks with their heads */
     uint64_t stored_bytes; /* if fewer than raw_bytes, the run is stored as one LZ4 block */
     uint64_t hash;         /* of the stored bytes */
+    /* Seven numbers may follow the hash, so that a search need not read the run: first_seq,
+     * last_us, the mark `before`, and the bytes and records of `after`. */
+    struct history_outline outline; /* first_seq 0: the entry has none */
     struct slice bytes;
     bool missed_cache;   /* not stored: run_read has missed the page cache */
     bool is_cut_off;     /* not stored: run_read has found its file missing or too short */
@@ -108,6 +111,8 @@ struct run_item {
 void run_item_write(uint8_t *to, const struct run_item *item, struct slice tail);
 void run_item_append(struct buffer *out, const struct run_item *item);
 struct run_item run_item_at(const uint8_t *from);
+/* Returns the outline of the blocks from `first` to `last`; none if one of these is no block. */
+struct history_outline run_outline_of(const struct run_item *first, const struct run_item *last);
 /* Takes the first block from the rest of a run. Returns false if no whole block is left. */
 bool run_item_take(struct slice *rest, struct run_item *item);
 /* Decodes and checks the block of an item, for the log with that id. */

@@ -42,6 +42,7 @@ replog_status recent_runs_read(struct recent_runs *recent, const struct run_dir 
                                struct blob **memory, replog_error *err) {
     if (run->file == 0 || find(recent, at, last_seq, run, memory)) return REPLOG_OK;
     replog_status status = run_read(dir, run, memory, err);
+    cache_demand_add(&recent->demand, run->stored_bytes);
     if (status != REPLOG_OK || (*memory)->capacity > recent->limit_bytes) return status;
     mutex_lock(&recent->lock);
     recent->size_bytes += (*memory)->capacity;

@@ -10,7 +10,8 @@ enum { RECENT_RUNS = 256 };
 
 /* Initialise `lock` and limit_bytes, and leave the rest zero. */
 struct recent_runs {
-    struct mutex lock; /* no other mutex is locked after it */
+    struct mutex lock;          /* no other mutex is locked after it */
+    struct cache_demand demand; /* of the readers that have needed a file */
     size_t n, size_bytes, limit_bytes;
     struct recent_run {
         struct run_place last;

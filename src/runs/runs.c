@@ -139,6 +139,7 @@ static struct store_ops ops_over(const struct store_ops *index) {
                               .check = index->check ? check : NULL,
                               .suspect = suspect,
                               .pass_hole = runs_pass_hole,
+                              .find_outline = runs_find_outline,
                               .close = close_runs};
 }
 

@@ -44,7 +44,7 @@ struct seal {
     uint64_t began_ms;
     size_t active_bytes; /* used bytes of the active buffer, at the last set_pace */
     size_t raced_bytes;  /* the part of active_bytes that arrived while the seal was not paused */
-    bool is_paused;
+    bool is_paused, has_outlines;
 };
 
 /* New blocks enter the active buffer. When that is full, or a flush needs it, it becomes the frozen
@@ -143,6 +143,9 @@ replog_status runs_scan_index(const struct runs *r, struct run_key from, struct 
 replog_status runs_find_entry(const struct runs *r, struct run_place from, uint64_t end_seq,
                               bool takes_last, struct run_entry *entry, struct buffer *bytes,
                               replog_error *err);
+/* Implements `find_outline` of store_ops. Needs no mutex. */
+bool runs_find_outline(struct store *store, uint64_t id, uint64_t seq,
+                       struct history_outline *outline);
 /* Passes on the status of a read of the run at `last`, and reports damage. Needs no mutex. */
 replog_status runs_checked(const struct runs *r, struct run_place last, const struct run *run,
                            replog_status status);

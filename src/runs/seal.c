@@ -2,6 +2,7 @@
  * enters the runs into the index. A flush seals both buffers, and then flushes the index. */
 #include "base/clock.h"
 #include "base/error.h"
+#include "record/levels.h"
 #include "runs/runs_impl.h"
 #include "state/entries/history.h"
 
@@ -64,7 +65,8 @@ static void set_pace(struct runs *r, struct seal *s, bool may_pause) {
  * such runs together. */
 static replog_status seal_run(struct seal *s, const struct run_list *list, bool is_first,
                               replog_error *err) {
-    struct run run = {.first_seq = run_buffer_item(s->buffer, list, s->at).key_seq};
+    const struct run_item first = run_buffer_item(s->buffer, list, s->at);
+    struct run run = {.first_seq = first.key_seq};
     run.bytes = gather(s, list, &s->at);
     if (s->gathered.failed) return error_no_memory(err, "a run");
     struct run_item last = run_buffer_item(s->buffer, list, s->at - 1);
@@ -75,6 +77,7 @@ static replog_status seal_run(struct seal *s, const struct run_list *list, bool 
         s->writer.may_borrow = run.bytes.data != s->gathered.data;
         replog_status status = run_writer_add(&s->writer, &run, err);
         if (status != REPLOG_OK) return status;
+        if (s->has_outlines) run.outline = run_outline_of(&first, &last);
     }
     run_put(&s->batch, (struct run_place){list->id, last.key_seq}, &run);
     return REPLOG_OK;
@@ -143,7 +146,10 @@ static replog_status seal(struct runs *r, bool may_pause, replog_error *err) {
     mutex_lock(&r->lock);
     if (!s->buffer && r->buffers[FROZEN])
         *s = (struct seal){.buffer = r->buffers[FROZEN],
-                           .writer = {.dir = &r->dir, .number = r->header.last_file + 1},
+                           .writer = {.dir = &r->dir,
+                                      .number = r->header.last_file + 1,
+                                      .demand = &r->recent.demand},
+                           .has_outlines = wal_level(r->options.wal) >= LEVEL_OUTLINES,
                            .began_ms = clock_mono_ms(),
                            .is_paused = true}; /* earlier appends have not raced with it */
     mutex_unlock(&r->lock);

@@ -106,6 +106,16 @@ replog_status runs_find_entry(const struct runs *r, struct run_place from, uint6
     return status;
 }
 
+bool runs_find_outline(struct store *store, uint64_t id, uint64_t seq,
+                       struct history_outline *outline) {
+    struct run_entry entry;
+    if (runs_find_entry(runs_of(store), (struct run_place){id, seq}, UINT64_MAX, false, &entry,
+                        NULL, NULL))
+        return false;
+    *outline = entry.run.outline;
+    return outline->first_seq != 0;
+}
+
 replog_status runs_checked(const struct runs *r, struct run_place last, const struct run *run,
                            replog_status status) {
     const struct runs_options *o = &r->options;

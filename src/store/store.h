@@ -10,6 +10,7 @@
 #include "base/bytes.h"
 #include "replog/status.h"
 
+struct history_outline;
 struct store;
 struct store_scan;
 
@@ -160,6 +161,10 @@ struct store_ops {
     /* Returns the seq from which a log can be read again after a read has failed at `seq`; 0: there
      * is none. NULL if `suspect` is. */
     uint64_t (*pass_hole)(struct store *s, uint64_t log_id, uint64_t seq);
+    /* Describes the first stretch of a log's blocks that ends at `seq` or later, without reading
+     * them. They may be trimmed or damaged. Returns false if it cannot. May be NULL. */
+    bool (*find_outline)(struct store *s, uint64_t log_id, uint64_t seq,
+                         struct history_outline *outline);
     /* For a store with STORE_TO_READ: opens it with STORE_INTACT_TABLES, but only for scans of the
      * named logs in a range. Reads all tables of that range. Close it first. May be NULL. */
     replog_status (*open_intact)(struct store *s, struct slice from, struct slice to,
@@ -186,6 +191,9 @@ enum store_access {
     /* For one that does not open: reads a second store that has its intact tables. Entries may be
      * missing there, or back after their deletion. */
     STORE_INTACT_TABLES,
+    /* Likewise, with the intact blocks of the damaged tables, too. Their entries may count as older
+     * than those of any other table. */
+    STORE_INTACT_BLOCKS,
     /* Likewise, but only with the tables from before the first damaged one, which are an earlier
      * state. Open it second. NOT_FOUND: no table is damaged, or the earlier ones are no state. */
     STORE_EARLY_TABLES

@@ -87,6 +87,7 @@ struct wal {
     struct wal_segment *active; /* the last segment; NULL if it is sealed or does not exist */
     struct wal_pos marked;      /* the last durable mark */
     bool unsynced;              /* the active segment has groups that were not synced */
+    bool is_paged;              /* the last group of the write cache has passed the page cache */
     uint64_t next_number;       /* for the next segment or spare file */
     uint64_t *spares;           /* numbers of the files in the pool */
     size_t n_spares;            /* at most WAL_MAX_POOL_SEGMENTS */

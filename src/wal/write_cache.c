@@ -92,7 +92,10 @@ static bool is_cached(struct write_cache *r, uint64_t segment, uint64_t offset, 
  * that are valid before and after the copy were therefore not overwritten during it. */
 bool write_cache_read(struct write_cache *r, uint64_t segment, uint64_t offset, void *out,
                       size_t size_bytes) {
-    if (!is_cached(r, segment, offset, size_bytes)) return false;
+    if (!is_cached(r, segment, offset, size_bytes)) {
+        cache_demand_add(&r->demand, size_bytes);
+        return false;
+    }
     size_t first = contiguous_bytes(offset, size_bytes);
     memcpy(out, byte_at(r, offset), first);
     memcpy((uint8_t *)out + first, r->bytes, size_bytes - first);

@@ -1,6 +1,6 @@
 /* write_cache.h: the newest bytes of the active segment, in memory. Groups are written to the disk
- * from here, without the page cache (disk.h). Readers close to the tail copy the bytes from here
- * instead of reading the file.
+ * from here, usually without the page cache (disk.h). Readers close to the tail copy the bytes from
+ * here instead of reading the file.
  *
  * The memory is a ring: the byte at offset n of the file is at index n modulo the size of the ring.
  * A reader gets only bytes that were written to the file. Bytes after the tail may belong to a
@@ -17,11 +17,12 @@
 #include <sys/uio.h>
 
 #include "base/thread.h"
+#include "disk/cache_demand.h"
 
 enum {
     WRITE_CACHE_BYTES = 4 << 20,
-    WRITE_CACHE_WRITE_BYTES = 256 << 10, /* limit of one write to the disk. Other requests must wait
-                                            until it ends, which takes milliseconds with 2 MiB */
+    /* The limit of one write. The system splits it into requests that are in flight together. */
+    WRITE_CACHE_WRITE_BYTES = 2 << 20,
     WRITE_CACHE_PIECES = 2
 };
 
@@ -31,6 +32,7 @@ struct write_cache {
     uint64_t segment;   /* number of the segment file */
     uint64_t from, to;  /* range of the file that can be read from the ring */
     uint64_t put;       /* used by the writer: offset of the next byte of the current write */
+    struct cache_demand demand; /* of the readers that have missed the ring */
 };
 
 void write_cache_init(struct write_cache *r);

@@ -52,6 +52,8 @@ static uint64_t wait_for_slice(struct fill_worker *f) {
     if (bytes < SLICE_LOG_BYTES && writes > 0 && waited_ms < BUSY_SLICE_MS) return SLICE_MS;
     bool is_large = writes > 0 && bytes / writes >= LARGE_WRITE_BYTES;
     restart_wait(f, now_ms);
+    /* On a slow disk, a large write outlasts SLICE_MS, and the log would seem idle meanwhile. */
+    if (is_large) f->rest_until_ms = now_ms + BUSY_SLICE_MS;
     return is_large ? SLICE_MS : 0;
 }
 

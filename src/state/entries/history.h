@@ -165,6 +165,16 @@ replog_status history_next(struct history_cursor *c, struct history_block *block
                            replog_error *err);
 void history_close(struct history_cursor *c); /* ignores a closed cursor */
 
+/* Successive blocks of a log, without their bytes. */
+struct history_outline {
+    uint64_t first_seq, last_seq;
+    uint64_t last_us; /* the timestamp of the last block */
+    struct log_mark before, after;
+    bool is_one_block;
+};
+
+/* ---- Searches (history_search.c) */
+
 /* The beginning of a block, or the end of a log. */
 struct history_place {
     uint64_t seq;
@@ -182,6 +192,11 @@ enum history_measure {
 replog_status history_find(struct store *store, const struct log_state *state,
                            enum history_measure by, uint64_t limit, struct history_place *place,
                            replog_error *err);
+/* Does the same, but may return an earlier block, up to one run before it, to read none. That is
+ * never the log's first block, so trims that follow each other reach the exact place. */
+replog_status history_find_near(struct store *store, const struct log_state *state,
+                                enum history_measure by, uint64_t limit,
+                                struct history_place *place, replog_error *err);
 /* Moves *seq past the next block or piece in the archive. Fails at a gap. NOT_FOUND: no block is
  * left up to the end in `state`. */
 replog_status history_pass(struct store *store, const struct log_state *state, uint64_t *seq,

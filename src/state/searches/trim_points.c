@@ -64,8 +64,8 @@ static replog_status find_size_seq(struct store *store, const struct log_state *
     struct history_place place;
     point->facts.size.seq = 0;
     if (point->upto_bytes <= stored->dropped.bytes) return REPLOG_OK;
-    replog_status status =
-        history_find(store, stored, HISTORY_BY_BYTES, point->upto_bytes, &place, &point->error);
+    replog_status status = history_find_near(store, stored, HISTORY_BY_BYTES, point->upto_bytes,
+                                             &place, &point->error);
     if (place.before.bytes > stored->dropped.bytes)
         point->facts.size.seq = stored->id ? place.before.data_seq : place.seq - 1;
     return status;
@@ -93,8 +93,10 @@ static replog_status find_places(struct store *store, const struct log_state *st
                                  struct trim_point *point) {
     struct retention_verdict v = point->verdict;
     uint64_t unheld_bytes;
-    replog_status status =
-        history_find(store, stored, HISTORY_BY_SEQ, v.drop_seq, &point->place, &point->error);
+    /* Retention goes on with the next round, but a request should be done with this one. */
+    bool is_exact = point->facts.requested_seq >= stored->first_seq || log_state_keeps(stored);
+    replog_status status = (is_exact ? history_find : history_find_near)(
+        store, stored, HISTORY_BY_SEQ, v.drop_seq, &point->place, &point->error);
     point->wanted = point->place;
     point->held_bytes = 0;
     if (status != REPLOG_OK || v.wanted_seq <= point->facts.hold_seq) return status;
