@@ -35,6 +35,7 @@
 #include "server/own_address.h"
 #include "server/retention.h"
 #include "server/start_reserve.h"
+#include "server/store_link.h"
 #include "server/stderr_writer.h"
 #include "server/methods/services.h"
 #include "server/methods/table.h"
@@ -321,7 +322,8 @@ static replog_status check_disk_size(struct server *s, const char *wal, replog_e
 static replog_status open_data(struct server *s, uint64_t unreadable_ms, replog_error *err) {
     const struct wal_path wal = disk_path(s->options.dir, "wal"),
                           store = disk_path(s->options.dir, "store");
-    replog_status status = aside_finish(wal.text, err);
+    replog_status status = store_link_make(s->options.dir, s->options.store_dir, err);
+    if (status == REPLOG_OK) status = aside_finish(wal.text, err);
     if (status == REPLOG_OK) status = aside_finish(store.text, err);
     if (status == REPLOG_OK) status = check_disk_size(s, wal.text, err);
     if (status == REPLOG_OK) status = retention_load(s, err);

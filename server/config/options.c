@@ -68,6 +68,8 @@ static const struct spec specs[] = {
      "                              'replog member add' or 'replace'. Needs --listen"},
     {"dir", KIND_PATH, TEXT(dir), 0, 0, "DIR", NULL,
      "data directory; created if it does not exist"},
+    {"store_dir", KIND_PATH, TEXT(store_dir), 0, 0, "DIR", NULL,
+     "directory of the store, on a second volume; default: within --dir"},
     {"http", KIND_TEXT, TEXT(http), 0, 0, "HOST:PORT", NULL,
      "address of the status page, /live, /health, /ready, /leader and /metrics; default: none"},
     {"http_log_names", KIND_SWITCH, AT(http_log_names), 0, 0, 0, "on|off", "off",

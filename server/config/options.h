@@ -36,7 +36,7 @@ struct options {
     struct listeners kafka_bound, kafka_advertised;
     struct site site;
     char topic_defaults[DEFAULTS_TEXT_BYTES]; /* valid for topic_defaults_parse */
-    char dir[OPTIONS_PATH_BYTES];
+    char dir[OPTIONS_PATH_BYTES], store_dir[OPTIONS_PATH_BYTES];
     struct config cluster; /* incarnations are 0, all members are voters */
     struct config join;    /* only the addresses are set */
     replog_sync_mode sync;

@@ -76,6 +76,17 @@ def test_helm_keeps_a_dependency_apart_from_its_parent(t):
     render(t, {"west": {"nameOverride": "west"}}, chart=twice, release="prod")
 
 
+def test_helm_gives_the_store_a_second_volume(t):
+    objects = render(t, {"storage": {"storeSize": "100Gi", "className": "fast"}})
+    (members,) = (o for name, o in objects.items() if name.startswith("StatefulSet/"))
+    equal([(claim["metadata"]["name"], claim["spec"]["resources"]["requests"]["storage"],
+            claim["spec"]["storageClassName"]) for claim in members["spec"]["volumeClaimTemplates"]],
+          [("data", "20Gi", "fast"), ("store", "100Gi", "fast")], "the claims")
+    check({"name": "store", "mountPath": "/var/lib/replog-store"}
+          in pod_of(objects)["containers"][0]["volumeMounts"], "the second volume is mounted")
+    check("store_dir = /var/lib/replog-store/store" in str(objects), "the setting")
+
+
 def test_helm_obeys_the_globals(t):
     parent = parent_of(t, CHART, "shop")
     shared = {"imageRegistry": "m.example.com/a", "imagePullSecrets": ["b", {"name": "c"}],

@@ -22,6 +22,9 @@ image:
 # The volume of each member. A later change needs the steps in docs/operate/kubernetes.md.
 storage:
   size: 20Gi
+  # A second volume of this size takes the store, and the first keeps the WAL. Only for a new
+  # StatefulSet.
+  # storeSize: 100Gi
   # Empty: the inherited class, or else the default one.
   className: ""
   # Permits global.storageClass or global.defaultStorageClass for a new StatefulSet.

@@ -28,6 +28,9 @@ app.kubernetes.io/name: {{ include "replog.name" . }}
 listen = [::]:7400
 http = [::]:7450
 dir = /var/lib/replog/data
+{{- if .Values.storage.storeSize }}
+store_dir = /var/lib/replog-store/store
+{{- end }}
 tls_ca = /etc/replog/tls/ca.crt
 tls_cert = /etc/replog/tls/tls.crt
 tls_key = /etc/replog/tls/tls.key

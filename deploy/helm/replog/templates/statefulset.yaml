@@ -113,6 +113,9 @@ spec:
           # Without subPath, which would hide renewed certificates.
           volumeMounts:
             - {name: data, mountPath: /var/lib/replog}
+            {{- if .Values.storage.storeSize }}
+            - {name: store, mountPath: /var/lib/replog-store}
+            {{- end }}
             - {name: settings, mountPath: /etc/replog/settings, readOnly: true}
             - {name: tls, mountPath: /etc/replog/tls, readOnly: true}
             - {name: s3, mountPath: /etc/replog/s3, readOnly: true}
@@ -130,15 +133,19 @@ spec:
             defaultMode: 0440
             optional: {{ not .Values.archive.secret }}
   volumeClaimTemplates:
+    {{- range $claim, $size := dict "data" .Values.storage.size "store" .Values.storage.storeSize }}
+    {{- if $size }}
     - apiVersion: v1
       kind: PersistentVolumeClaim
       metadata:
-        name: data
+        name: {{ $claim }}
       spec:
         accessModes: [ReadWriteOnce]
-        {{- with include "replog.storageClass" . }}
+        {{- with include "replog.storageClass" $ }}
         storageClassName: {{ . }}
         {{- end }}
         resources:
           requests:
-            storage: {{ kindIs "string" .Values.storage.size | ternary .Values.storage.size (toJson .Values.storage.size) }}
+            storage: {{ kindIs "string" $size | ternary $size (toJson $size) }}
+    {{- end }}
+    {{- end }}
