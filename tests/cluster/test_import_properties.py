@@ -148,6 +148,8 @@ def test_unusable_entries_are_named_without_their_secrets(t):
 def test_a_wrong_file_fails_at_once(t):
     d = Desk(t)
     d.fails("", "address is missing")
+    for port in (d.site.c[1].kafka_port + 65536, f"{d.site.c[1].kafka_port}/", ""):
+        d.fails(f"{d.login}{d.trust}bootstrap.servers=127.0.0.1:{port}\n", "port from 1 to 65535")
     d.fails((d.login + d.trust).encode("utf-16-le"), "UTF-16")
     d.fails((d.login + d.trust).replace("\\u00e4", "\xe4"), "are Latin-1")
     d.fails(d.servers + "security.protocol=TLS\n", "kafka.properties", "security.protocol")

@@ -35,7 +35,14 @@ replog_status brokers_add(struct brokers *all, struct slice address, replog_erro
                     address.data[address.size_bytes - 1] != ']';
     (void)snprintf(b->link.address, sizeof b->link.address, "%.*s%s", (int)address.size_bytes,
                    (const char *)address.data, has_port ? "" : ":9092");
-    return REPLOG_OK;
+    /* getaddrinfo would take a larger number for the port with the same low 16 bits. */
+    const char *colon = strrchr(b->link.address, ':'), *digits = colon ? colon + 1 : "";
+    const unsigned long port = digits[strspn(digits, "0123456789")] ? 0 : strtoul(digits, NULL, 10);
+    if (port >= 1 && port <= UINT16_MAX) return REPLOG_OK;
+    return error_set(err, REPLOG_INVALID_ARGUMENT,
+                     "Kafka's address %s needs a port from 1 to 65535: write HOST:PORT, without "
+                     "quotes",
+                     b->link.address);
 }
 
 static replog_status take_brokers(struct brokers *all, const struct kafka_metadata_reply *reply,

@@ -26,7 +26,8 @@ struct brokers {
     size_t turn; /* the one that ANY_BROKER tries first */
 };
 void brokers_free(struct brokers *all);
-/* Adds an address of bootstrap.servers. Its port is 9092 unless it has one. */
+/* Adds an address of bootstrap.servers. Its port is 9092 unless it has one. Returns
+ * INVALID_ARGUMENT for a malformed port. */
 replog_status brokers_add(struct brokers *all, struct slice address, replog_error *err);
 
 /* Sends a request to the broker with that id, in the latest version that both sides have. The
