@@ -25,7 +25,7 @@
 struct receipt {
     uint64_t log_id;
     /* The last record that was compared. Each comparison begins there, and so notices a source that
-     * was truncated or created again. */
+     * was truncated. It is 0 again once the topic has another id in Kafka. */
     uint64_t anchor;
     uint64_t reached_ms; /* the last time, since 1970, whose end of the source was copied */
     uint64_t needs_keys; /* 1: only the last records of all keys can prove a compacted partition */
@@ -57,6 +57,7 @@ struct import_topic {
     char *name;
     enum topic_stage stage;
     struct kafka_uuid id; /* in Kafka; zeros before 2.8 */
+    bool is_replaced; /* it is finished, and Kafka has since created another one with its name */
     struct import_partition *partitions;
     size_t n_partitions;
     struct settings settings; /* the values in effect; `own` has those that the topic overrides */

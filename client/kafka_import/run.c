@@ -17,8 +17,13 @@
 
 enum { PAUSE_MS = 1000, STEP_MS = 50, REPORT_MS = 10000, LIST_MS = 30000, PATIENCE_MS = 300000 };
 
+/* Returns the first offset in Kafka that the import of a finished topic has not copied. */
+static uint64_t late_offset(const struct import_partition *p) {
+    return p->topic->is_replaced ? p->low : p->receipt.end;
+}
+
 static bool has_late_records(const struct import_partition *p) {
-    return p->topic->stage == STAGE_FINISHED && p->high > p->receipt.end;
+    return p->topic->stage == STAGE_FINISHED && p->high > late_offset(p);
 }
 
 replog_status run_load(struct import *im, replog_error *err) {
@@ -36,9 +41,11 @@ replog_status run_load(struct import *im, replog_error *err) {
     EACH_PARTITION (im, p)
         if (has_late_records(p))
             import_say(im, "differs", p->topic->name,
-                       "partition %d has grown in Kafka since its import, from offset %" PRIu64
+                       "partition %d %s in Kafka since its import, from offset %" PRIu64
                        " to %" PRIu64 ": a producer still writes there",
-                       p->index, p->receipt.end, p->high);
+                       p->index,
+                       p->topic->is_replaced ? "was created again and has grown" : "has grown",
+                       late_offset(p), p->high);
     return REPLOG_OK;
 }
 
@@ -243,6 +250,7 @@ static replog_status prove(struct import *im, struct rest *rests, struct checks 
     replog_status status = source_check_list(im, &has_changed, err);
     if (!status && has_changed)
         return error_set(err, REPLOG_UNAVAILABLE, "Kafka has other topics or partitions now");
+    if (!status) status = topic_settings_confirm(im, err);
     if (!status) status = source_survey(im, true, err);
     if (!status) status = target_check_claim(im, err);
     if (!status) status = target_align(im, err);

@@ -1,5 +1,6 @@
 /* The key of a topic in IMPORT_LOG is its name. The value has little-endian numbers of 8 bytes:
- * those of struct head, and those of struct receipt for each partition. */
+ * those of struct head, and those of struct receipt for each partition. The topic's id in Kafka
+ * follows, except in the states of version 0.8. */
 #include "client/kafka_import/target.h"
 
 #include <inttypes.h>
@@ -11,6 +12,7 @@
 #include "client/cli/topics/lookup.h"
 #include "client/lib/appends/halt.h"
 #include "client/lib/calls/probe.h"
+#include "kafka/topic_id.h"
 
 enum {
     HEAD_BYTES = 24,
@@ -82,6 +84,7 @@ static replog_status save_topic(struct import *im, struct import_topic *t, replo
         for (size_t i = 0; i < RECEIPT_BYTES / 8; i++) buffer_u64(&value, numbers[i]);
         hash = hash128(numbers, RECEIPT_BYTES - 8, hash).low; /* the time alone is no change */
     }
+    buffer_append(&value, &t->id, sizeof t->id);
     replog_status status = value.failed ? error_no_memory(err, "the state") : REPLOG_OK;
     if (!status && hash != t->saved_hash &&
         !(status = replog_batch_put(batch, t->name, strlen(t->name), value.data, value.size_bytes,
@@ -125,6 +128,17 @@ static void refuse(struct import *im, struct import_topic *t, const char *why) {
     t->stage = STAGE_REFUSED;
 }
 
+/* A topic that was created again may have the same record at an anchor, and others before it. */
+static void check_id(struct import_topic *t, struct slice saved) {
+    const struct kafka_uuid unknown = {0};
+    struct kafka_uuid id = unknown;
+    if (saved.size_bytes == sizeof id) memcpy(&id, saved.data, sizeof id);
+    if (kafka_uuid_equals(id, t->id)) return;
+    EACH_PARTITION (t, p) p->receipt.anchor = 0;
+    t->is_replaced = t->stage == STAGE_FINISHED && !kafka_uuid_equals(id, unknown) &&
+                     !kafka_uuid_equals(t->id, unknown);
+}
+
 /* Ignores the state of a topic that was deleted in replog since. */
 static void take_state(struct import *im, const replog_pair *pair) {
     struct cursor c = {.data = pair->value, .size_bytes = pair->value_bytes};
@@ -155,6 +169,8 @@ static void take_state(struct import *im, const replog_pair *pair) {
                                      &r->reached_ms};
         for (size_t k = 0; k < RECEIPT_BYTES / 8; k++) *numbers[k] = cursor_u64(&c);
     }
+    const size_t id_at = HEAD_BYTES + n * RECEIPT_BYTES;
+    check_id(t, (struct slice){c.data + id_at, c.size_bytes - id_at});
     if (head.source_id != im->source_id)
         refuse(
             im, t,

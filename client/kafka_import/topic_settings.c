@@ -3,6 +3,7 @@
 #include <inttypes.h>
 
 #include "base/error.h"
+#include "base/hash.h"
 #include "client/lib/calls/probe.h"
 
 enum { TOPICS_A_REQUEST = 100, ROOM_PERCENT = 20 };
@@ -164,6 +165,25 @@ replog_status topic_settings_fetch(struct import *im, replog_error *err) {
         status = fetch_some(im, im->topics + at, min_u64(im->n_topics - at, TOPICS_A_REQUEST),
                             n_voters, err);
     return status;
+}
+
+static uint64_t digest_settings(const struct import *im) {
+    uint64_t digest = 0;
+    EACH_TOPIC (im, t) {
+        const struct settings *s = &t->settings;
+        digest = hash128(&s->own, sizeof s->own, digest).low;
+        for (enum setting i = 0; i < SETTINGS; i++)
+            digest = hash128(s->texts[i].text, strlen(s->texts[i].text), digest).low;
+    }
+    return digest;
+}
+
+replog_status topic_settings_confirm(struct import *im, replog_error *err) {
+    const uint64_t before = digest_settings(im);
+    im->explains = false;
+    replog_status status = topic_settings_fetch(im, err);
+    if (status || digest_settings(im) == before) return status;
+    return error_set(err, REPLOG_UNAVAILABLE, "a topic has other settings in Kafka now");
 }
 
 /* ---- To replog */

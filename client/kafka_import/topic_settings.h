@@ -21,6 +21,8 @@ replog_status topic_settings_of_member(struct kafka_caller *k, uint64_t member,
 /* Sets the settings of all topics, or refuses a topic. Also refuses a --config for a topic that is
  * not selected. */
 replog_status topic_settings_fetch(struct import *im, replog_error *err);
+/* Fetches them again, without explanations. Returns UNAVAILABLE if any has changed. */
+replog_status topic_settings_confirm(struct import *im, replog_error *err);
 /* Refuses a partition that its retention.bytes would shorten at once, if it has that size in
  * replog. An estimate also needs some room below the limit. */
 void topic_settings_check_size(struct import *im, struct import_partition *p, uint64_t size_bytes,

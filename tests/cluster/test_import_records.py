@@ -144,6 +144,41 @@ def test_a_topic_that_was_created_again_is_named(t, kind, n_records):
     imp.check_equal("a")
 
 
+@pytest.mark.long
+@sources
+def test_a_topic_that_was_created_again_is_named_by_its_id(t, kind):
+    old, imp = begin(t, kind)
+
+    def create_again(records):
+        old.admin.delete_topics(["a"])["a"].result()
+        wait(lambda: not old.partitions("a"), 20, "the deletion")
+        write(old, old.create("a", retention_ms=-1), records)
+
+    write(old, old.create("a", retention_ms=-1), numbered(10))
+    imp.start().await_copied(10).stop()
+    create_again([Record(b"first", b"corrected"), *numbered(10)[1:]])
+    for _ in range(2):
+        check("changed underneath" in findings(imp.call("finish").fails("refused"), "refused")["a"],
+              "the reason, although the last records are equal")
+    imp.c.cli("topic", "delete", "a").ok()
+    for _ in range(2):
+        imp.call("finish").ok()
+    imp.check_equal("a")
+    create_again(numbered(3))
+    late = findings(imp.call("finish").fails("replog lacks records"), "differs")["a"]
+    check("created again" in late and "offset 0 to 3" in late, f"a forgotten producer: {late}")
+
+
+@pytest.mark.long
+def test_a_setting_that_changes_during_finish_moves(t):
+    old, imp = begin(t)
+    write(old, old.create("a", retention_ms=10**13), numbered(10))
+    imp.start("--still", "4s", verb="finish").await_copied()
+    old.c.cli("topic", "set", "a", "--config", "retention.ms=-1").ok()
+    equal(imp.process.wait(60), 0, "the status")
+    equal(connect(imp.c).settings("a")[1]["retention.ms"], "-1", "the retention")
+
+
 @pytest.mark.parametrize("kind,twist", [("replog", "none"), ("kafka", "none"), ("replog", "kill"),
                                         ("replog", "config")])
 def test_a_tombstone_that_the_source_has_removed_is_missed_by_no_proof(t, kind, twist):
