@@ -15,11 +15,11 @@ from collections.abc import Callable, Iterator
 import install
 import kafka_broker
 import kafka_wire as wire
-from brokers import Brokers, letters
+from brokers import Brokers, events, letters
 from cluster import GIB, MIB, NODES, Members
 from figures import Figure, Figures
 from kafka_messages import call
-from machine import counter, settle
+from machine import counter, processor_seconds, settle
 from processes import Failed
 from systems import Kafka
 
@@ -29,10 +29,13 @@ import clients  # noqa: E402
 TABLE = "imports"
 IMPORTER, MIRROR = "replog-import", "MirrorMaker"
 RATE, MEMORY = "2 GiB in 100 partitions", "peak memory for that"
+CODEC = "zstd"
+PACKED_RATE, PACKED_TIME = f"2 GiB of JSON with {CODEC}", "processor time of the program for that"
 FINISH, SIZES_GIB = "`finish` after `run` has caught up with {:g} GiB", (1, 10)
 MANY_RUN, MANY_FINISH, MANY_MEMORY = (
     "1,000 topics with 5,000 partitions: `run` catches up", "then `finish`", "peak memory of both")
-UNITS = {RATE: "MiB/s", MEMORY: "MiB", **{FINISH.format(gib): "s" for gib in SIZES_GIB},
+UNITS = {RATE: "MiB/s", MEMORY: "MiB", PACKED_RATE: "MiB/s", PACKED_TIME: "s",
+         **{FINISH.format(gib): "s" for gib in SIZES_GIB},
          MANY_RUN: "s", MANY_FINISH: "s", MANY_MEMORY: "MiB"}
 VALUE_BYTES, BATCH_RECORDS, PARTITIONS = 1024, 64, 100
 WAIT_S = 1800
@@ -57,11 +60,16 @@ class Source(Members):
                 return k
         return None
 
-    def fill(self, topics: list[str], n_partitions: int, size_bytes: float) -> int:
-        """Creates the topics, which share that size. Returns the number of their records."""
+    def fill(self, topics: list[str], n_partitions: int, size_bytes: float,
+             codec: str | None = None) -> int:
+        """Creates the topics, which share that size before compression. Returns the number of their
+        records."""
         k = self.group.wait_for("Kafka", self.connect, 180)
-        data = wire.batch([wire.Record(None, value, (), int(1000 * time.time()), i) for i, value
-                           in enumerate(map(str.encode, letters(VALUE_BYTES)[:BATCH_RECORDS]))])
+        values = ([event[:VALUE_BYTES].ljust(VALUE_BYTES) for event in events()[:BATCH_RECORDS]]
+                  if codec else letters(VALUE_BYTES)[:BATCH_RECORDS])
+        data = wire.batch([wire.Record(None, value.encode(), (), int(1000 * time.time()), i)
+                           for i, value in enumerate(values)],
+                          wire.CODECS.index(codec) + 1 if codec else 0)
         n_partitions_of_all = len(topics) * n_partitions
         n_batches = math.ceil(size_bytes / n_partitions_of_all / BATCH_RECORDS / VALUE_BYTES)
         k.socket.settimeout(WAIT_S)
@@ -74,7 +82,8 @@ class Source(Members):
                     self.group.wait_for(topic, lambda: not k.offset(topic, partition=i)[0], 300)
             body = wire.produce_body(topic, dict.fromkeys(range(n_partitions), data))
             for _ in range(n_batches):
-                if errors := {error for error, _ in k.send(wire.PRODUCE, 3, body).produced()} - {0}:
+                produced = k.send(wire.PRODUCE, 7, body).receive("[s[ihqqq]]i")[0][0][1]
+                if errors := {partition[1] for partition in produced} - {0}:
                     raise Failed(f"Kafka refuses the records of {topic}: {errors}")
         k.close()
         return n_partitions_of_all * n_batches * BATCH_RECORDS
@@ -94,13 +103,14 @@ class Target(Brokers):
 
     def __init__(self, o: argparse.Namespace, source: Source, ids: tuple[int, ...] = NODES) -> None:
         super().__init__(tempfile.mkdtemp(dir=o.data), o.bin)
-        self.ids, self.source, self.peak_mib = ids, source, 0.0
+        self.ids, self.source, self.peak_mib, self.processor_s = ids, source, 0.0, 0.0
 
     def await_program(self, process: subprocess.Popen, is_done: Callable[[], object]) -> float:
-        """Returns the time at which it was done, and notes its peak of resident memory."""
+        """Returns the time at which it was done, and notes its processor time and peak memory."""
         def poll() -> object:
             self.source.group.check()
             with contextlib.suppress(FileNotFoundError, StopIteration):  # it has ended
+                self.processor_s = processor_seconds(process.pid)
                 self.peak_mib = max(self.peak_mib, counter(process.pid, "status", "VmHWM") / 1024)
             return is_done()
 
@@ -143,13 +153,14 @@ class Target(Brokers):
             raise Failed(f"Kafka has {n_records} records, and replog {held}")
         return ended - began
 
-    def mirror_s(self, n_records: int) -> float:
+    def mirror_s(self, n_records: int, codec: str = "none") -> float:
         """Counts from the first copied record. Java has the options of connect-mirror-maker.sh."""
         path = pathlib.Path(self.directory, "mirror.properties")
         path.write_text("\n".join([
             (install.ROOT / "docs/examples/mirror-maker.properties").read_text(),
             f"kafka.bootstrap.servers={self.source.endpoints}", "kafka->replog.topics=bench.*",
             f"replog.bootstrap.servers={','.join(map(self.kafka_address, self.ids))}",
+            f"replog.producer.compression.type={codec}",
             f"tasks.max={len(os.sched_getaffinity(0))}"]))
         settle()
         process = self.group.start("mirror", [
@@ -163,7 +174,7 @@ class Target(Brokers):
 
 
 def columns_of(row: str) -> list[str]:
-    return [IMPORTER, MIRROR] if row in (RATE, MEMORY) else [IMPORTER]
+    return [IMPORTER, MIRROR] if row in (RATE, MEMORY, PACKED_RATE, PACKED_TIME) else [IMPORTER]
 
 
 def figure(row: str, value: float, column: str = IMPORTER) -> Figure:
@@ -176,6 +187,17 @@ def rates(o: argparse.Namespace, source: Source) -> Figures:
         with started(Target(o, source)) as target:
             yield figure(RATE, n_records * VALUE_BYTES / MIB / copy(target, n_records), column)
             yield figure(MEMORY, target.peak_mib, column)
+
+
+def packed_rates(o: argparse.Namespace, source: Source) -> Figures:
+    """Both programs compress again. The rate counts the values before their compression."""
+    n_records = source.fill(["bench"], PARTITIONS, 2 * GIB * o.scale, CODEC)
+    for column in IMPORTER, MIRROR:
+        with started(Target(o, source)) as target:
+            took_s = (target.catch_up_s(n_records) if column == IMPORTER
+                      else target.mirror_s(n_records, CODEC))
+            yield figure(PACKED_RATE, n_records * VALUE_BYTES / MIB / took_s, column)
+            yield figure(PACKED_TIME, target.processor_s, column)
 
 
 def finish(o: argparse.Namespace, source: Source, gib: float) -> Figures:
@@ -196,10 +218,11 @@ def many(o: argparse.Namespace, source: Source) -> Figures:
 
 
 def imports(o: argparse.Namespace) -> Figures:
-    """Each load has a new broker. Values are 1 KiB of letters, without keys or compression."""
+    """Each load has a new broker. Values have 1 KiB and no keys. Only JSON is compressed."""
     if not os.path.exists(os.path.join(o.bin, IMPORTER)):
         raise Failed(f"{o.bin} has no {IMPORTER}: install librdkafka-dev, and build again")
-    for load, *args in (rates,), *((finish, gib) for gib in o.import_gib), (many,):
+    for load, *args in ((rates,), (packed_rates,), *((finish, gib) for gib in o.import_gib),
+                        (many,)):
         with started(Source(o)) as source:
             yield from load(o, source, *args)
 
