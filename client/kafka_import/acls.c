@@ -192,7 +192,7 @@ static void ask_for_password(struct import *im, struct slice principal, const ch
     else
         import_say(
             im, "password", name,
-            "Kafka gives out no passwords: unless this user has a certificate, run 'replog user set' %s",
+            "Kafka gives out no passwords: unless this user has a certificate, give it to 'replog user set' %s",
             when);
 }
 
@@ -216,7 +216,7 @@ static replog_status ask_principal(struct choice *c, const struct acl *acl, repl
     *facts_of(c, 0, acl->principal) |= WAS_ASKED | (reply.is_known && !is_announced ? IS_KNOWN : 0);
     if (reply.is_known || c->im->acls == ACLS_NONE) return REPLOG_OK;
     c->chosen->new_users[c->chosen->n_new_users++] = acl->principal;
-    if (c->moment == AT_PLAN) ask_for_password(c->im, acl->principal, "once 'run' has named it");
+    if (c->moment == AT_PLAN) ask_for_password(c->im, acl->principal, "after the start of 'run'");
     return REPLOG_OK;
 }
 

@@ -315,8 +315,7 @@ static void print_proof(struct import *im, size_t n_groups) {
     import_say(im, "finished", "the import",
                "%zu topics, %zu groups and %zu new ACLs. A second read of both sides has compared "
                "offsets, keys, values, headers and times, and Kafka stood still for %" PRIu64
-               " s. Start the programs "
-               "with replog's address",
+               " s. Start the programs with the members' Kafka ports",
                n_proved, n_groups, im->n_new_acls, im->still_ms / 1000);
 }
 
