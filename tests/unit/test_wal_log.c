@@ -211,6 +211,43 @@ static void test_large_group(void **state) {
     large_group(true);
 }
 
+static struct {
+    struct disk table;
+    const struct disk *under;
+    uint64_t bytes;
+} paged;
+
+static replog_status count_paged(struct disk_file *file, const struct iovec *pieces, size_t n,
+                                 uint64_t offset, replog_error *err) {
+    for (size_t i = 0; i < n; i++) paged.bytes += pieces[i].iov_len;
+    return paged.under->write(file, pieces, n, offset, err);
+}
+
+/* Returns the pages that an append and its sync have written through the page cache. */
+static uint64_t count_paged_pages(struct world *w, bool is_large) {
+    paged.bytes = 0;
+    world_ok(w, is_large ? append_large(w) : world_append(w, 1, 1, 100));
+    world_ok(w, world_sync(w));
+    return paged.bytes / 4096;
+}
+
+static void only_large_groups_pass_the_page_cache_and_only_for_a_reader_that_lags(void **state) {
+    (void)state;
+    struct world *w = large_world(false);
+    paged.table = *(paged.under = w->options.disk);
+    paged.table.write = count_paged;
+    w->options.disk = &paged.table;
+    world_reopen(w);
+    (void)count_paged_pages(w, false);
+    assert_int_equal(count_paged_pages(w, true), 0);
+    world_check(w); /* the group is larger than the write cache */
+    assert_int_equal(count_paged_pages(w, false), 0);
+    assert_in_range(count_paged_pages(w, true), 5000000 / 4096, 5000000 / 4096 + 2);
+    world_crash(w, DISK_LOSE_ALL, 1);
+    world_check(w);
+    world_free(w);
+}
+
 /* The power fails at each write of the group, or at its sync. */
 static void test_large_group_cut(void **state) {
     (void)state;
@@ -567,6 +604,7 @@ int main(void) {
         cmocka_unit_test(test_refused_appends),
         cmocka_unit_test(test_read_bounds),
         cmocka_unit_test(test_large_group),
+        cmocka_unit_test(only_large_groups_pass_the_page_cache_and_only_for_a_reader_that_lags),
         cmocka_unit_test(test_large_group_cut),
         cmocka_unit_test(test_large_group_full),
         cmocka_unit_test(a_group_that_found_no_space_does_not_return),
