@@ -40,7 +40,7 @@ long_tests=(man-db chromium chromium-driver python3-selenium fonts-liberation
     libclang-rt-dev e2fsprogs xfsprogs mount nftables
     lintian systemd-container podman podman-compose netavark aardvark-dns iptables runc curl
     containernetworking-plugins)
-bench=(git curl util-linux iproute2 valgrind maven libraft-dev libuv1-dev libsqlite3-dev
+bench=(git curl util-linux mount e2fsprogs iproute2 valgrind maven libraft-dev libuv1-dev libsqlite3-dev
     python3-pip python3-matplotlib chromium chromium-driver python3-selenium)
 packages=(debhelper)
 image=(mmdebstrap buildah)

@@ -41,30 +41,31 @@ VALUE_BYTES, BATCH_RECORDS, PARTITIONS = 1024, 64, 100
 WAIT_S = 1800
 
 
+def connection(port: int) -> wire.Connection | None:
+    with contextlib.suppress(ConnectionError, TimeoutError):
+        if (k := wire.Connection(port)).metadata()[0]:
+            return k
+    return None
+
+
 class Source(Members):
-    def __init__(self, o: argparse.Namespace) -> None:
+    def __init__(self, o: argparse.Namespace, *properties: str) -> None:
         super().__init__(tempfile.mkdtemp(dir=o.data), self.broker)
-        self.ids = (1,)
+        self.ids, self.properties = (1,), properties
 
     def broker(self, i: int) -> list[str]:
         path = pathlib.Path(self.directory, "properties")
         path.write_text("\n".join([
             *kafka_broker.properties(i, self.data(i), self.address(i), {i: self.second_address(i)}),
-            "offsets.topic.replication.factor=1", "log.retention.ms=-1"]))
+            "offsets.topic.replication.factor=1", "log.retention.ms=-1", *self.properties]))
         self.group.output("format", Kafka.java(*kafka_broker.FORMAT, path), 120)
         return Kafka.java(*kafka_broker.SERVE, path)
-
-    def connect(self) -> wire.Connection | None:
-        with contextlib.suppress(ConnectionError, TimeoutError):
-            if (k := wire.Connection(self.base + 1)).metadata()[0]:
-                return k
-        return None
 
     def fill(self, topics: list[str], n_partitions: int, size_bytes: float,
              codec: str | None = None) -> int:
         """Creates the topics, which share that size before compression. Returns the number of their
         records."""
-        k = self.group.wait_for("Kafka", self.connect, 180)
+        k = self.group.wait_for("Kafka", lambda: connection(self.base + 1), 180)
         values = ([event[:VALUE_BYTES].ljust(VALUE_BYTES) for event in events()[:BATCH_RECORDS]]
                   if codec else letters(VALUE_BYTES)[:BATCH_RECORDS])
         data = wire.batch([wire.Record(None, value.encode(), (), int(1000 * time.time()), i)

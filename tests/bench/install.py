@@ -139,7 +139,7 @@ def prepare(groups: list[str], loads: list[str], bin_dir: str) -> None:
              ("archive",): lambda: s3_servers.program("minio"),
              ("bare",): lambda: (c_program("floor"), c_program("libraft")),
              ("wal",): lambda: (c_program("rocksdb"), c_program("sqlite")),
-             ("kafka", "libraries", "imports"): kafka_classes,
+             ("kafka", "libraries", "imports", "disks"): kafka_classes,
              ("jetstream",): lambda: (go_program("nats"), nats_tool()),
              ("etcd", "links"): lambda: go_program("etcd"),
              ("instructions", "empty-jobs"): release}

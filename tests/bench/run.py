@@ -17,6 +17,7 @@ import archive
 import brokers
 import costs
 import count
+import disks
 import distance
 import extras
 import imports
@@ -42,7 +43,7 @@ from tables import render
 GROUPS = {kind.name: kind for kind in SYSTEMS} | {kafka_port.GROUP: brokers.SYSTEMS} | {
     group.__name__.replace("_", "-"): group
     for module in (loads, libraries, logs, queues, extras, archive, upkeep, distance, wal, count,
-                   costs, status_page, trial, repairs, imports)
+                   costs, status_page, trial, repairs, imports, disks)
     for group in module.GROUPS}
 
 
@@ -116,8 +117,8 @@ def parse() -> argparse.Namespace:
         p.error("--steal must be above 0, and at most 100")
     if file_system(o.dir) in ("", "tmpfs", "ramfs"):
         p.error(f"--dir {o.dir} must be a directory on a disk: fsync does nothing in memory")
-    if "links" in o.groups and os.geteuid() != 0:
-        p.error("the group links needs root: use sudo, or name the other groups")
+    for name in {"links", "disks", "disks-released"} & {*o.groups} if os.geteuid() != 0 else ():
+        p.error(f"the group {name} needs root: use sudo, or name the other groups")
     return o
 
 
