@@ -120,10 +120,11 @@ def build(directory, targets=("replog-sim",), jobs=2):
         sys.exit(f"mutant_build.py: {source} has other files: remove it first")
     directory = source / "build"
     make_source(source, *read_list())
-    if not (directory / "build.ninja").exists():
-        subprocess.run(["cmake", "-S", source, "-B", directory, "-G", "Ninja",
-                        "-DCMAKE_BUILD_TYPE=Release", "-DREPLOG_DOCUMENTATION=OFF"],
-                       check=True, stdout=subprocess.DEVNULL)
+    # An edit may make a test link the very functions that it replaces. Its own come first.
+    subprocess.run(["cmake", "-S", source, "-B", directory, "-G", "Ninja",
+                    "-DCMAKE_BUILD_TYPE=Release", "-DREPLOG_DOCUMENTATION=OFF",
+                    "-DCMAKE_EXE_LINKER_FLAGS=-Wl,--allow-multiple-definition"],
+                   check=True, stdout=subprocess.DEVNULL)
     built = subprocess.run(["cmake", "--build", directory, "-j", str(jobs), "--target", *targets],
                            check=False, stdout=subprocess.PIPE, text=True)
     if built.returncode != 0:
