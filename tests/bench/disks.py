@@ -21,6 +21,7 @@ import volume
 from brokers import Brokers
 from cluster import KAFKA_PORT, MIB, Members
 from figures import Figure, Figures
+from kafka_messages import call
 from processes import Failed
 
 TABLE, READ_TABLE = "limited disk", "limited disk: bytes read for a byte of payload"
@@ -120,7 +121,12 @@ def serving(o: argparse.Namespace, system: str, load: Load,
         if load.has_retention else {})
     with imports.started(m):
         k = m.group.wait_for(system, lambda: imports.connection(port), 180)
-        k.create("bench", load.n_partitions, **settings)
+        (created,) = call(k, "CreateTopics", 4, timeout_ms=60_000, topics=[{
+            "name": "bench", "num_partitions": load.n_partitions, "replication_factor": -1,
+            "configs": [{"name": name, "value": value} for name, value in wire.dotted(settings)]
+        }])["topics"]
+        if created["error_code"]:
+            raise Failed(f"{system} refuses the topic: {created}")
         m.group.wait_for("the topic", lambda: not any(
             k.offset("bench", partition=i)[0] for i in range(load.n_partitions)), 180)
         yield m, port

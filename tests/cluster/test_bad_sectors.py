@@ -176,6 +176,7 @@ def test_the_scrub_replaces_a_damaged_small_file(t, name, how):
         flip(path, offset)
     if how == "sector":
         system.break_sector(path, 0)
+    wait(lambda: "scrub_found_damage" in node.log(), 10, "the scrub finds the damage")
     wait(lambda: path.stat().st_ino != inode, 10, "the member replaces the file")
     check(name in node.log().split("scrub_found_damage")[1], "the log names the file")
     equal((metric(node, "damaged"), metric(node, "scrub_errors_total")), (0, 1), "the metrics")

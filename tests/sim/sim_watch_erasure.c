@@ -21,7 +21,9 @@ static bool must_be_gone(const struct search *s, const uint8_t *bytes, size_t si
     const struct sim_watch *w = s->m->sim->watch;
     size_t i = watch_truth_find(w, block_last_seq(h));
     if (i == w->n_truth || w->truth[i].end.chain != h->hash) return false;
-    bool is_named = h->flags & BLOCK_LOG && block_first_op(bytes) != REPLOG_OP_CARRY;
+    /* Control records with an empty name belong to the default log, or to the cluster. */
+    bool is_named = (h->flags & BLOCK_LOG) && ((h->flags & BLOCK_PARTS) || block_data_seq(h) ||
+                                               block_log_name(bytes, h->length).size_bytes);
     return block_last_seq(h) <= (is_named ? s->seq : s->trimmed_seq);
 }
 
