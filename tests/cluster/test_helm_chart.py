@@ -79,8 +79,9 @@ def test_helm_keeps_a_dependency_apart_from_its_parent(t):
 def test_helm_gives_the_store_a_second_volume(t):
     objects = render(t, {"storage": {"storeSize": "100Gi", "className": "fast"}})
     (members,) = (o for name, o in objects.items() if name.startswith("StatefulSet/"))
+    claims = members["spec"]["volumeClaimTemplates"]
     equal([(claim["metadata"]["name"], claim["spec"]["resources"]["requests"]["storage"],
-            claim["spec"]["storageClassName"]) for claim in members["spec"]["volumeClaimTemplates"]],
+            claim["spec"]["storageClassName"]) for claim in claims],
           [("data", "20Gi", "fast"), ("store", "100Gi", "fast")], "the claims")
     check({"name": "store", "mountPath": "/var/lib/replog-store"}
           in pod_of(objects)["containers"][0]["volumeMounts"], "the second volume is mounted")

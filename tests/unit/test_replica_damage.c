@@ -132,8 +132,7 @@ static void a_wal_that_lacks_applied_records_does_not_return(void **state) {
     assert_int_not_equal(member(1)->incarnation, incarnation);
 }
 
-static void read_errors_of_running_members_pass(void **state) {
-    (void)state;
+static void run_with_errors(void) {
     for (uint64_t id = 1; id <= w->n; id++) {
         replog_error err;
         harm_reads(w, id, SIM_STORE_DIR);
@@ -148,6 +147,13 @@ static void read_errors_of_running_members_pass(void **state) {
     assert_int_equal(count_asides(), 0);
     for (uint64_t id = 1; id <= w->n; id++) harm_reads(w, id, "");
     assert_whole();
+}
+
+static void read_errors_of_running_members_pass(void **state) {
+    run_with_errors();
+    finish(state);
+    start_alone(state); /* it has nobody to copy from */
+    run_with_errors();
 }
 
 /* ---- Damage */

@@ -118,6 +118,19 @@ static void a_truncated_default_log_is_erased_and_stays_in_the_wal(void **state)
     }
 }
 
+static void old_groups_are_erased_from_a_reused_file(void **state) {
+    (void)state;
+    for (unsigned n = 3; n < 9; n++) {
+        uint64_t seq = append(NULL, 20, 'S', VALUE_BYTES);
+        (void)succeeds((struct core_event){.type = CORE_EV_TRUNCATE, .truncate.upto = seq});
+        world_run(w, 1000);
+        (void)append(NULL, n, 'k', VALUE_BYTES);
+        assert_true(files_with_secret() >= w->n);
+        world_run(w, 5 * ERASE_MS / 2);
+        assert_int_equal(files_with_secret(), 0);
+    }
+}
+
 static void a_deleted_log_is_erased_although_all_members_keep_restarting(void **state) {
     (void)state;
     change_log(LOG_CREATE);
@@ -148,6 +161,7 @@ int main(void) {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, start, finish)
     const struct CMUnitTest tests[] = {
         TEST(a_truncated_default_log_is_erased_and_stays_in_the_wal),
+        TEST(old_groups_are_erased_from_a_reused_file),
         TEST(a_deleted_log_is_erased_although_all_members_keep_restarting),
         TEST(an_idle_cluster_comes_to_rest),
     };

@@ -64,8 +64,8 @@ static replog_status find_size_seq(struct store *store, const struct log_state *
     struct history_place place;
     point->facts.size.seq = 0;
     if (point->upto_bytes <= stored->dropped.bytes) return REPLOG_OK;
-    replog_status status = history_find_near(store, stored, HISTORY_BY_BYTES, point->upto_bytes,
-                                             &place, &point->error);
+    replog_status status = (point->may_be_near ? history_find_near : history_find)(
+        store, stored, HISTORY_BY_BYTES, point->upto_bytes, &place, &point->error);
     if (place.before.bytes > stored->dropped.bytes)
         point->facts.size.seq = stored->id ? place.before.data_seq : place.seq - 1;
     return status;
@@ -93,9 +93,7 @@ static replog_status find_places(struct store *store, const struct log_state *st
                                  struct trim_point *point) {
     struct retention_verdict v = point->verdict;
     uint64_t unheld_bytes;
-    /* Retention goes on with the next round, but a request should be done with this one. */
-    bool is_exact = point->facts.requested_seq >= stored->first_seq || log_state_keeps(stored);
-    replog_status status = (is_exact ? history_find : history_find_near)(
+    replog_status status = (point->may_be_near ? history_find_near : history_find)(
         store, stored, HISTORY_BY_SEQ, v.drop_seq, &point->place, &point->error);
     point->wanted = point->place;
     point->held_bytes = 0;
@@ -211,6 +209,9 @@ void trim_point_find_for_leader(struct store *store, struct trim_point *point,
             compaction_continue(store, &point->log, &point->pass, &own, &point->kept, err);
         return;
     }
+    /* A request should be done with this round, and a compaction reads the blocks anyway. */
+    point->may_be_near =
+        point->facts.requested_seq < point->log.first_seq && !log_state_keeps(&point->log);
     trim_point_find(store, point);
     uint64_t end_offset = point->place.before.records;
     if (err->status || end_offset <= point->log.dropped.records) return;

@@ -18,6 +18,7 @@ struct trim_point {
     /* A place in the log, counted like log_mark.bytes. The blocks that end at or before it exceed
      * facts.size.limit; 0: the log is small enough. */
     uint64_t upto_bytes;
+    bool may_be_near; /* a later round goes on, so the places may be those of history_find_near */
     /* Results */
     replog_error error; /* the other results are valid only with the status OK */
     struct retention_verdict verdict;
