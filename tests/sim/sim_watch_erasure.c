@@ -15,9 +15,8 @@ struct search {
 };
 
 /* The store has the blocks of named logs, so the WAL needs none of them, dropped or not. */
-static bool must_be_gone(const struct search *s, const uint8_t *bytes, size_t size_bytes,
-                         struct block_header *h) {
-    if (block_check(bytes, size_bytes, h, NULL)) return false;
+static bool must_be_gone(const struct search *s, const uint8_t *bytes,
+                         const struct block_header *h) {
     const struct sim_watch *w = s->m->sim->watch;
     size_t i = watch_truth_find(w, block_last_seq(h));
     if (i == w->n_truth || w->truth[i].end.chain != h->hash) return false;
@@ -42,13 +41,18 @@ static void search_file(const char *name, void *user) {
     CHECK_MEMORY(bytes);
     (void)disk->read(file, bytes, size_bytes, 0, &got, NULL);
     disk->close(file);
-    for (const uint8_t *at = bytes; (at = memmem(at, got - (size_t)(at - bytes), "RLB1", 4)); at++)
-        if (at - bytes >= MAGIC_AT &&
-            must_be_gone(s, at - MAGIC_AT, got - (size_t)(at - MAGIC_AT - bytes), &h))
+    for (size_t at = 0; at + MAGIC_AT + 4 <= got; at++) {
+        if (memcmp(bytes + at + MAGIC_AT, "RLB1", 4) != 0 ||
+            block_check(bytes + at, got - at, &h, NULL))
+            continue;
+        if (must_be_gone(s, bytes + at, &h))
             sim_fail(s->m->sim,
                      "[erasure] member %" PRIu64 " reports the erasure up to seq %" PRIu64
                      ", but %s has the block of seq %" PRIu64,
                      s->m->id, s->seq, name, h.first_seq);
+        /* A CARRY has trimmed blocks of the default log, which were not dropped. */
+        if (block_first_op(bytes + at) == REPLOG_OP_CARRY) at += h.length - 1;
+    }
     free(bytes);
 }
 
