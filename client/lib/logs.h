@@ -25,7 +25,8 @@ replog_status client_delete_log(replog_client *client, const char *name, uint64_
 /* Does the same as replog_create_log, with the settings of a topic, which may all be 0. */
 replog_status client_create_copy(replog_client *client, const char *name,
                                  const replog_log_settings *settings, const uint64_t *topic,
-                                 uint64_t first_offset, bool *created, replog_error *err);
+                                 uint64_t first_offset, struct listed_log *log, bool *created,
+                                 replog_error *err);
 /* Appends the given settings of a log (record/given.h) to `given`. */
 replog_status client_find_given(replog_client *client, const char *name, struct buffer *given,
                                 replog_error *err);

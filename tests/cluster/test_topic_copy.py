@@ -4,6 +4,7 @@ import pathlib
 
 from certificates import Certificates
 from harness import becomes, check, equal, wait
+from http_port import metric
 from kafka_clusters import connect, kafka_cluster
 from kafka_groups import Group
 from kafka_messages import call
@@ -108,6 +109,8 @@ def test_an_interrupted_copy_is_marked_until_it_is_repeated_or_deleted(t):
     k = connect(c).create("a", 100, retention_bytes=1_000_000)
     for p in range(100):
         k.write("a", numbered(300, partitions=100)[p::100])
+    for p in range(60, 100):  # these are copied one by one, so the kill comes before the end
+        c.cli("--log", f"a#{p}", "consumer", "create", "billing").ok()
     for name in "bc":
         process = start(c, "copy", name, "--from", c.endpoints, "--from-topic", "a")
         wait(lambda: k.offset(name, partition=1) == (0, 3), 20, "the first partitions", 0.001)
@@ -123,9 +126,10 @@ def test_an_interrupted_copy_is_marked_until_it_is_repeated_or_deleted(t):
     wait(lambda: "b#copy" in c.status()["health"]["advice"], 20, "the health names the copy")
     equal(k.delete("c"), 0, "DeleteTopics")
     equal(c.cli("log", "list", "c#copy").ok().json, [], "the mark of a deleted topic")
-    equal(k.cut("a", 3), (0, 3), "DeleteRecords")
-    becomes(lambda: c.cli("log", "list", "a").json[0]["records"], 0, 20, "the source's drop")
-    equal(copy(c, "b").ok().json, [{"name": "b", "partitions": 100, "records": 297, "groups": 0}],
+    equal([k.cut("a", 3, p) for p in (0, 1)], [(0, 3)] * 2, "DeleteRecords")
+    becomes(lambda: [log["records"] for log in c.cli("log", "list", "a").json[:2]], [0, 0], 20,
+            "the source's drop")
+    equal(copy(c, "b").ok().json, [{"name": "b", "partitions": 100, "records": 294, "groups": 0}],
           "the result")
     equal((view(c, "b"), leaders(k, "b")), (view(c, "a"), {1}), "the copy")
     equal({log["retain_bytes"] for log in c.cli("log", "list", "b").json}, {1_000_000}, "limits")
@@ -165,3 +169,22 @@ def test_grants_for_topics_suffice_and_are_needed(t):
     for args in (("produce", "a", "v"), ("consume", "half"), ("get", "half", "k"),
                  ("copy", "c", *source)):
         c.cli("topic", *args).fails("PERMISSION_DENIED")
+
+
+def test_small_partitions_need_few_calls(t):
+    c = kafka_cluster(t, http=True)
+    k = connect(c).create("a", 60, max_message_bytes=100_000)
+    produce_lines(c, "a", (f"{i}\tv" for i in range(150))).ok()
+    c.cli("--log", "a#7", "consumer", "create", "billing").ok()
+    group = Group(k, "late")
+    becomes(lambda: group.commit("a", {1: 999, 2: 0}), [0, 0], 10, "the commit")
+    before = metric(c[1], "rpc_calls_total")
+    equal(copy(c, "b").ok().json, [{"name": "b", "partitions": 60, "records": 150, "groups": 1}],
+          "the result")
+    n_calls = metric(c[1], "rpc_calls_total") - before
+    check(n_calls < 3 * 60 + 100, f"{n_calls} calls")
+    equal(view(c, "b"), view(c, "a"), "the copy")
+    equal([group.offsets()[name] for name in ("b#1", "b#2")], [k.offset("a", partition=1)[1], 0],
+          "the offsets of the group")
+    equal([log["name"] for log in c.cli("log", "list", "b").ok().json if log["consumers"]], ["b#7"],
+          "the partitions with a consumer")

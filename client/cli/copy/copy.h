@@ -36,4 +36,12 @@ replog_status copy_connect_source(struct copy *c, const struct cli *cli);
 /* Makes or continues the copy with clients of its own, and verifies it. An error is in c->err. */
 replog_status copy_run(struct copy *c, const struct cli *cli);
 
+/* Opens a client for a log of the target, with the session of a copy into that log. */
+replog_status copy_open_target(const struct cli *cli, const char *log, replog_client **client,
+                               replog_error *err);
+/* Does the same as copy_run for a new partition of a marked topic, on any thread. The source has no
+ * timers, consumers, old keys or kept records. The caller provides c->source, c->target, c->window
+ * and both partitions. Afterwards it must check the source for these, and the ends of the target. */
+replog_status copy_run_small(struct copy *c, const struct listed_log *original);
+
 #endif

@@ -43,6 +43,12 @@ replog_status copy_await_answers(struct copy *c, uint64_t appends) {
 
 replog_status copy_check_target(struct copy *c, replog_log_info *log) {
     replog_status status = copy_await_answers(c, 0);
+    if (c->is_small) { /* a list of the whole topic follows */
+        *log = c->found;
+        log->records += c->appended_records;
+        log->appended_records += c->appended_records;
+        return status;
+    }
     if (!status) status = copy_find_log(c, c->target, c->name, log);
     if (status) return status;
     c->next_check_ms = clock_mono_ms() + CHECK_MS;
@@ -76,6 +82,9 @@ replog_status copy_send_batch(struct copy *c, bool single) {
     /* The target may reject a large value, and would then take the next batches. */
     if (size_bytes > REPLOG_MAX_VALUE_BYTES && copy_await_answers(c, 0)) return c->err.status;
     replog_log_info log;
+    if (c->is_small)
+        return copy_await_answers(c,
+                                  w->sent == 1 ? 0 : REPLOG_MAX_INFLIGHT / COPY_SMALL_THREADS - 1);
     if (w->sent == 1 || clock_mono_ms() >= c->next_check_ms) return copy_check_target(c, &log);
     return copy_await_answers(c, REPLOG_MAX_INFLIGHT - 1);
 }

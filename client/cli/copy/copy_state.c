@@ -106,13 +106,18 @@ replog_status copy_too_many_timers(struct copy *c) {
         COPY_MAX_ITEMS);
 }
 
+void copy_note_log(struct copy *c, bool is_source, const struct listed_log *log,
+                   replog_log_info *info) {
+    *info = log->info;
+    if (is_source) c->unstable_records = log->unstable_records;
+    *(is_source ? &c->value_bytes : &c->found_value_bytes) = log->max_value_bytes;
+    memcpy(is_source ? c->topic : c->found_topic, log->topic, sizeof log->topic);
+}
+
 replog_status copy_find_log(struct copy *c, replog_client *client, const char *name,
                             replog_log_info *info) {
     struct listed_log log;
     replog_status status = client_find_log(client, name, 0, &log, &c->err);
-    *info = log.info;
-    if (client == c->source) c->unstable_records = log.unstable_records;
-    *(client == c->source ? &c->value_bytes : &c->found_value_bytes) = log.max_value_bytes;
-    memcpy(client == c->source ? c->topic : c->found_topic, log.topic, sizeof log.topic);
+    copy_note_log(c, client == c->source, &log, info);
     return copy_explain(c, client, status);
 }

@@ -39,6 +39,7 @@ struct reordered {
     uint64_t begin, end;
 };
 
+enum { COPY_SMALL_THREADS = 32 }; /* share the window of one client */
 enum { COPY_SLACK_US = 2000000 }; /* by which a deadline may differ without a warning */
 
 struct laters {
@@ -75,6 +76,7 @@ struct copy {
     uint64_t compression;  /* for a new target, instead of that of the source */
     uint64_t n_partitions; /* of a topic that is copied whole, with its offsets; 0: a single log */
     bool is_marked;        /* the target topic has its TOPICS_COPY_MARK */
+    bool is_small;         /* see copy_run_small */
     bool is_refused;       /* the target is not the beginning of a copy */
     replog_client *source, *target;
     replog_log_info original, found;         /* source and target at the start of this run */
@@ -193,5 +195,8 @@ replog_status copy_too_many_timers(struct copy *c);
  * unstable_records, or found_topic. */
 replog_status copy_find_log(struct copy *c, replog_client *client, const char *name,
                             replog_log_info *info);
+/* Does the same with a log that another call has returned. */
+void copy_note_log(struct copy *c, bool is_source, const struct listed_log *log,
+                   replog_log_info *info);
 
 #endif

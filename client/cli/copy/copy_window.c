@@ -3,6 +3,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "client/lib/appends/halt.h"
+#include "client/lib/calls/handle.h"
 
 enum { WINDOW_BYTES = 8 << 20 };
 
@@ -57,7 +58,7 @@ replog_status window_await(struct window *w, replog_client *client, uint64_t app
     if (status) *err = w->failure;
     mutex_unlock(&w->mu);
     if (in_time) return status;
-    const replog_error last = client_last_failure(client);
+    const replog_error last = client_last_failure(client_of(client));
     return error_set(err, REPLOG_DEADLINE_EXCEEDED, "no answer within %u ms%s%s", timeout_ms,
                      last.text[0] ? "; last failure: " : "", last.text);
 }

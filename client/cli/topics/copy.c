@@ -9,6 +9,8 @@
 #include "base/json.h"
 #include "client/cli/copy/copy_warnings.h"
 #include "client/cli/topics/copy_groups.h"
+#include "client/cli/topics/copy_receipts.h"
+#include "client/cli/topics/copy_small.h"
 #include "client/cli/topics/lookup.h"
 #include "client/cli/topics/records.h"
 #include "client/lib/calls/probe.h"
@@ -148,36 +150,23 @@ static replog_status claim_target(struct topic_copy *t) {
     return copy_explain(c, c->target, status);
 }
 
-/* A verified partition loses its session. Instead, the mark gets a key with its id and its end. */
-struct receipt {
-    char key[48];
-};
-
-static struct receipt receipt_of(uint64_t log_id, uint64_t end_offset) {
-    struct receipt r;
-    (void)snprintf(r.key, sizeof r.key, "%" PRIu64 " %" PRIu64, log_id, end_offset);
-    return r;
-}
-
-static replog_status put_receipt(const struct copy *all, struct receipt r, replog_error *err) {
+static replog_status put_receipt(const struct copy *all, struct copy *c) {
     replog_batch *batch = replog_batch_new();
-    if (!batch) return error_no_memory(err, "a batch");
-    client_use_log(all->target, lookup_log(all->name, TOPICS_COPY_MARK).text);
-    replog_status status = replog_batch_put(batch, r.key, strlen(r.key), "", 0, err);
-    if (!status) status = replog_append(all->target, batch, NULL, &(replog_append_result){0}, err);
+    if (!batch) return error_no_memory(&c->err, "a batch");
+    replog_status status =
+        receipt_add(batch, c->found.id, c->found.appended_records + c->appended_records, &c->err);
+    if (!status) status = receipts_append(all, batch, &c->err);
     replog_batch_free(batch);
-    client_use_log(all->target, "");
     return status;
 }
 
-static bool has_receipt(const struct copy *all, struct receipt r) {
-    void *value = NULL;
-    client_use_log(all->target, lookup_log(all->name, TOPICS_COPY_MARK).text);
-    replog_status status =
-        replog_get(all->target, r.key, strlen(r.key), false, 0, &value, &(size_t){0}, NULL, NULL);
-    client_use_log(all->target, "");
-    free(value);
-    return !status;
+/* The session of the small partitions counts only for those that have no receipt yet. */
+static bool wrote_last(const struct copy *all, const struct copy *c) {
+    const replog_log_info *log = &c->found;
+    return c->session.last_seq >= log->last_seq ||
+           !receipt_find(all, log->id, log->appended_records) ||
+           (all->session.last_seq >= log->last_seq &&
+            receipt_find(all, log->id, 0) == REPLOG_NOT_FOUND);
 }
 
 /* Returns true if a refused partition may be deleted and copied again: one of the clusters has
@@ -192,8 +181,7 @@ static bool is_outdated(const struct topic_copy *t, struct copy *c) {
     return (log->id > t->mark_id || !log->appended_records) &&
            start_of(log) != start_of(&c->original) &&
            log->appended_records <= c->original.appended_records &&
-           (!log->appended_bytes || c->session.last_seq >= log->last_seq ||
-            has_receipt(&t->all, receipt_of(log->id, log->appended_records)));
+           (!log->appended_bytes || wrote_last(&t->all, c));
 }
 
 static replog_status copy_partition(struct topic_copy *t, const struct cli *cli, uint64_t index) {
@@ -207,7 +195,7 @@ static replog_status copy_partition(struct topic_copy *t, const struct cli *cli,
         c.from_log = from.text;
         c.source = c.target = NULL;
         c.found = (replog_log_info){0};
-        c.is_marked = t->mark_id != 0;
+        c.session = (replog_session){0};
         status = copy_run(&c, cli);
         if (!status || !is_first || !is_outdated(t, &c)) break;
         status = client_delete_log(t->all.target, name.text, c.found.id, false, 0, &c.err);
@@ -218,9 +206,7 @@ static replog_status copy_partition(struct topic_copy *t, const struct cli *cli,
                 " began at another offset than the source: it was deleted, and is copied again\n",
                 index);
     }
-    if (!status && t->mark_id && c.records.count + c.old_keys)
-        status = put_receipt(
-            &t->all, receipt_of(c.found.id, c.found.appended_records + c.appended_records), &c.err);
+    if (!status && t->mark_id && c.records.count + c.old_keys) status = put_receipt(&t->all, &c);
     t->all.progress = c.progress;
     if (status)
         return error_set(&t->all.err, status, "partition %" PRIu64 ": %s", index, c.err.text);
@@ -234,6 +220,29 @@ static replog_status copy_partition(struct topic_copy *t, const struct cli *cli,
     return REPLOG_OK;
 }
 
+static replog_status copy_partitions(struct topic_copy *t, const struct cli *cli) {
+    struct copy *c = &t->all;
+    struct small_copy *small = calloc(c->n_partitions, sizeof *small);
+    if (!small) return error_no_memory(&c->err, "the partitions");
+    c->is_marked = t->mark_id != 0;
+    replog_status status = copy_partition(t, cli, 0);
+    if (!status && c->is_marked && c->n_partitions > 1)
+        status = copy_small_partitions(c, cli, small);
+    for (uint64_t i = 1; !status && i < c->n_partitions; i++) {
+        if (!small[i].id) {
+            status = copy_partition(t, cli, i);
+            continue;
+        }
+        t->n_records += small[i].n_records;
+        copy_groups_limit(&t->positions, i, small[i].end_offset);
+    }
+    free(small);
+    /* Names of sessions are limited, so only an unfinished copy keeps its own. */
+    if (!status && c->session.session)
+        (void)replog_delete_session(c->target, c->session.name, 0, NULL);
+    return status;
+}
+
 static replog_status run(struct topic_copy *t, const struct cli *cli) {
     struct copy *c = &t->all;
     if (copy_connect_source(c, cli) || check_source(t) ||
@@ -241,8 +250,7 @@ static replog_status run(struct topic_copy *t, const struct cli *cli) {
         claim_target(t))
         return c->err.status;
     const struct log_name mark = lookup_log(c->name, TOPICS_COPY_MARK);
-    replog_status status = REPLOG_OK;
-    for (uint64_t i = 0; !status && i < c->n_partitions; i++) status = copy_partition(t, cli, i);
+    replog_status status = copy_partitions(t, cli);
     /* The mark still keeps consumers from beginning without their positions. */
     if (!status) status = copy_groups_commit(c, &t->positions, c->name);
     if (!t->mark_id) return status;

@@ -58,6 +58,13 @@ void copy_groups_fit(const struct copy *c, struct positions *all, uint64_t parti
     }
 }
 
+void copy_groups_limit(struct positions *all, uint64_t partition, uint64_t end_offset) {
+    for (size_t i = 0; i < all->n; i++) {
+        struct position *p = &all->items[i];
+        if (p->partition == partition) p->offset = min_u64(p->offset, end_offset);
+    }
+}
+
 replog_status copy_groups_commit(struct copy *c, struct positions *all, const char *topic) {
     replog_status status = positions_commit(all, c->target, c->timeout_ms, topic, &c->err);
     if (all->n_ahead)

@@ -13,6 +13,8 @@ replog_status copy_groups_fetch(struct copy *c, struct positions *all, const cha
 replog_status copy_groups_check(struct copy *c, const struct positions *all);
 /* Converts the positions in a partition to offsets of its copy, which `c` has made. */
 void copy_groups_fit(const struct copy *c, struct positions *all, uint64_t partition);
+/* Does the same for a copy that has the offsets of the source up to end_offset. */
+void copy_groups_limit(struct positions *all, uint64_t partition, uint64_t end_offset);
 replog_status copy_groups_commit(struct copy *c, struct positions *all, const char *topic);
 
 #endif
