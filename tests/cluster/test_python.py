@@ -90,6 +90,12 @@ def test_threads_futures_and_readers(t):
     t.run(*PYTHON, f"{ROOT}/tests/cluster/clients/python_module.py", t.cluster(1).endpoints).ok()
 
 
+def test_a_get_needs_no_thread_and_can_be_ended(t):
+    c = t.cluster(1)
+    t.run(*PYTHON, f"{CLIENTS}/python_gets.py", c.endpoints, str(c[1].pid)).ok()
+    c[1].resume()
+
+
 def test_the_shortcuts_of_submit(t):
     t.run(*PYTHON, f"{CLIENTS}/python_submit.py", t.cluster(1).endpoints, timeout=55).ok()
 

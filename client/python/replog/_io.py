@@ -130,6 +130,10 @@ class Io(Protocol):
                metadata: Metadata) -> Rpc:
         """Starts a call."""
 
+    def invoke_awaited(self, channel: Any, path: str, request: bytes, timeout_s: float | None,
+                       metadata: Metadata) -> Rpc:
+        """Returns a call with one reply, for which the caller waits at once. Nobody cancels it."""
+
     def invoke_in_task(self, channel: Any, path: str, request: bytes, timeout_s: float | None,
                        metadata: Metadata) -> Rpc:
         """Starts a call with one reply, for which a task of `_tasks.py` waits without a thread."""
@@ -302,7 +306,7 @@ class _BlockingRpc:
         except CHANNEL_CLOSED:
             raise RpcFailed("CANCELLED", "channel was closed", ()) from None
         self._headers = call.initial_metadata() or ()
-        return bytes(reply)
+        return None if reply is None else bytes(reply)
 
     async def headers(self) -> Metadata:
         return self._headers
@@ -398,6 +402,10 @@ class Threads:
         if path.endswith(MANY_REPLIES):
             raise _no_thread_error()
         return _BlockingRpc(channel, path, requests, timeout_s, metadata)
+
+    def invoke_awaited(self, channel: Any, path: str, request: bytes, timeout_s: float | None,
+                       metadata: Metadata) -> Rpc:
+        return _BlockingRpc(channel, path, request, timeout_s, metadata)
 
     def invoke_in_task(self, channel: Any, path: str, request: bytes, timeout_s: float | None,
                        metadata: Metadata) -> Rpc:

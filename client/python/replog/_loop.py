@@ -272,6 +272,8 @@ class Loop:
                        metadata: Metadata) -> Rpc:
         return self.invoke(channel, path, request, timeout_s, metadata)
 
+    invoke_awaited = invoke_in_task
+
     def probe(self, channel: Any, path: str, timeout_s: float | None,
               report: Callable[[bytes | None], None]) -> Rpc:
         rpc = self.invoke(channel, path, b"", timeout_s, ())
