@@ -188,3 +188,8 @@ def test_small_partitions_need_few_calls(t):
           "the offsets of the group")
     equal([log["name"] for log in c.cli("log", "list", "b").ok().json if log["consumers"]], ["b#7"],
           "the partitions with a consumer")
+    k.create("keys", 3, cleanup_policy="compact", max_message_bytes=5_000_000)
+    produce_lines(c, "keys", (f"{i % 9}\t{i}" for i in range(30))).ok()
+    equal(copy(c, "keys2", "keys").ok().text, "", "the warnings")
+    equal(view(c, "keys2"), view(c, "keys"), "a compacted copy")
+    produce_lines(c, "keys2", ["k\t" + "v" * 2_000_000], "--partition", 2).ok()

@@ -41,7 +41,7 @@ replog_status copy_open_target(const struct cli *cli, const char *log, replog_cl
                                replog_error *err);
 /* Does the same as copy_run for a new partition of a marked topic, on any thread. The source has no
  * timers, consumers, old keys or kept records. The caller provides c->source, c->target, c->window
- * and both partitions. Afterwards it must check the source for these, and the ends of the target. */
+ * and both partitions. Afterwards it must check the source for these, and the target's ends. */
 replog_status copy_run_small(struct copy *c, const struct listed_log *original);
 
 #endif

@@ -1,4 +1,4 @@
-"""Tests the calls that wait in the thread of their caller. Arguments: ENDPOINT PID_OF_THE_MEMBER."""
+"""Tests the calls that wait in the thread of their caller. Arguments: ENDPOINT MEMBER_PID."""
 
 import os
 import signal
@@ -22,7 +22,8 @@ def connect() -> Client:
 
 def pause_member() -> None:
     os.kill(MEMBER, signal.SIGSTOP)
-    while not all(") T " in stat.read_text() for stat in Path(f"/proc/{MEMBER}").glob("task/*/stat")):
+    threads = Path(f"/proc/{MEMBER}/task")
+    while not all(") T " in stat.read_text() for stat in threads.glob("*/stat")):
         os.sched_yield()
 
 
