@@ -3,13 +3,15 @@
 import json
 import pathlib
 import re
+import resource
 import signal
 import subprocess
 
-from harness import becomes, check, equal, spawn, wait
+from harness import becomes, check, equal, needs, spawn, wait
 from kafka_clusters import ODD, connect, kafka_cluster, kcat
 from kafka_transactions import Producer
 from kafka_wire import PAST, Record, batch, numbered
+from test_large_records import has_sanitizer
 from topic_commands import JAVA, compact, consume, fetch_all, produce_lines, start
 
 
@@ -156,3 +158,19 @@ def test_an_interrupted_file_continues_in_many_partitions(t):
     equal([int(r.value) for r in sorted(consume(c, "a"), key=lambda r: int(r.key))],
           sorted(range(len(lines)), key=lambda i: i % 5000), "the values of each key")
     equal(c.cli("topic", "get", "a", 7).ok().json[0]["value"], "55007", "the last value")
+
+
+def test_large_values_are_read_into_the_same_memory(t):
+    c = kafka_cluster(t)
+    needs(not has_sanitizer(t), "a sanitizer replaces malloc")
+    connect(c).create("a")
+    values = [f"{i:02}" * 100_000 for i in range(60)]
+    produce_lines(c, "a", (f"k\t{value}" for value in values)).ok()
+    faults = []
+    for n in (20, 60):
+        before = resource.getrusage(resource.RUSAGE_CHILDREN).ru_minflt
+        result = t.run(t.replog, "-e", c.endpoints, "topic", "consume", "a", "--limit", n).ok()
+        faults.append(resource.getrusage(resource.RUSAGE_CHILDREN).ru_minflt - before)
+        check(result.out.decode() == "".join(f"0\t{i}\tPUT\tk\t{values[i]}\n" for i in range(n)),
+              "the output")
+    check(faults[1] - faults[0] < 40 * 200_000 // 4096, f"page faults: {faults}")

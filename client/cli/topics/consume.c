@@ -150,7 +150,14 @@ static bool print_record(void *user, uint64_t offset, const struct kafka_record 
                       replog_op_name(r->op));
         terminal_value(&c->line, r->key.data, r->key.size_bytes);
         buffer_u8(&c->line, '\t');
-        terminal_value(&c->line, r->value.data, r->value.size_bytes);
+        if (terminal_is_guarded(stdout) || table_is_open() || c->line.failed) {
+            terminal_value(&c->line, r->value.data, r->value.size_bytes);
+        } else { /* saves a copy of the value */
+            if (!cli_write(c->line.data, c->line.size_bytes) ||
+                !cli_write(r->value.data, r->value.size_bytes))
+                return false;
+            buffer_clear(&c->line);
+        }
     }
     return cli_print(&c->line) && --c->n_left > 0;
 }

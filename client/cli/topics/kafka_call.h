@@ -19,6 +19,8 @@ struct kafka_caller {
     const char *kind, *name; /* for errors and progress, such as "topic" and "orders" */
     struct kafka_arena arena;
     bool is_quiet; /* the warnings of the leader are not printed */
+    /* If set, a reply may point into a message that replaces this one, which saves two copies. */
+    struct blob **message;
     /* Of the last call: */
     replog_error err;
     enum kafka_error code; /* the first error code at any depth of the reply */

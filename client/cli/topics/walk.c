@@ -3,6 +3,7 @@
 #include "client/cli/topics/walk.h"
 
 #include <inttypes.h>
+#include <malloc.h>
 #include <stdlib.h>
 
 #include "base/clock.h"
@@ -17,12 +18,16 @@ KAFKA_CALL(fetch, 1, 10) /* the last version that is never sent on to a follower
 enum {
     READ_COMMITTED = 1,
     FETCH_BYTES = 1000000,
+    REUSED_BYTES = 32 << 20,
     PAUSE_MS = 100,
     PARTITIONS_A_MS = 10, /* lengthen the pause */
     RENEW_MS = 1000       /* between two searches for new partitions */
 };
 
 int walk_open(struct walk *w, struct cli *cli) {
+    /* By default, malloc returns the memory of each reply to the kernel, which clears it again. */
+    (void)mallopt(M_MMAP_THRESHOLD, REUSED_BYTES);
+    (void)mallopt(M_TRIM_THRESHOLD, REUSED_BYTES);
     int failed = cli_connect(cli, NULL);
     if (failed) return failed;
     w->caller = kafka_caller_of(cli, "topic", w->topic.name);
@@ -36,6 +41,7 @@ int walk_open(struct walk *w, struct cli *cli) {
 
 void walk_close(struct walk *w) {
     kafka_arena_free(&w->caller.arena);
+    blob_unref(w->fetched);
     free(w->spans);
 }
 
@@ -206,7 +212,9 @@ static replog_status fetch(struct walk *w, bool *has_moved) {
                                            .fetch_offset = (int64_t)w->spans[index].offset,
                                            .partition_max_bytes = FETCH_BYTES};
     }
+    k->message = &w->fetched;
     replog_status status = kafka_call_fetch(k, &request, &reply);
+    k->message = NULL;
     if (status && k->code != KAFKA_OFFSET_OUT_OF_RANGE) return explain(w);
     return reply.responses.n == 1 ? take_reply(w, reply.responses.items, has_moved) : malformed(w);
 }

@@ -22,7 +22,8 @@ struct walk {
     bool follows;            /* the spans have no end, and new partitions join them */
 
     struct kafka_caller caller;
-    struct span *spans; /* for each partition. The owner may change them before walk_run */
+    struct blob *fetched; /* the last reply */
+    struct span *spans;   /* for each partition. The owner may change them before walk_run */
     size_t n_spans;
     uint64_t index;     /* the partition of the visited record */
     uint64_t n_dropped; /* offsets that the topic has lost before they were read */
