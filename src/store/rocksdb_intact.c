@@ -191,15 +191,50 @@ replog_status rocks_open_intact(struct store *s, struct slice from, struct slice
     return finish(dir.text, status, false, intact, err);
 }
 
+/* Returns the tables that the store in `dir` lists, or NULL unless it has all of them. */
+static const rocksdb_livefiles_t *read_list(const char *dir) {
+    char *text = NULL;
+    rocksdb_cache_t *cache;
+    rocksdb_options_t *options = rocks_default_options(&cache);
+    rocksdb_options_set_paranoid_checks(options, 0); /* a table need not open */
+    rocksdb_t *db = rocksdb_open_for_read_only(options, dir, false, &text);
+    const rocksdb_livefiles_t *files = db ? rocksdb_livefiles(db) : NULL;
+    bool has_all = files;
+    for (int i = 0; has_all && i < rocksdb_livefiles_count(files); i++)
+        has_all = access(disk_path(dir, rocksdb_livefiles_name(files, i)).text, F_OK) == 0;
+    if (files && !has_all) rocksdb_livefiles_destroy(files);
+    if (db) rocksdb_close(db);
+    rocksdb_free(text);
+    rocksdb_options_destroy(options);
+    rocksdb_cache_destroy(cache);
+    return has_all ? files : NULL;
+}
+
+/* A kill leaves tables that a compaction has replaced. Their entries would hide newer ones that
+ * have the seq 0. Tables after the listed ones count, because the list may have lost its end. */
+static bool is_replaced(const rocksdb_livefiles_t *listed, uint64_t number) {
+    bool is_early = false;
+    for (int i = 0; listed && i < rocksdb_livefiles_count(listed); i++) {
+        uint64_t other = strtoull(rocksdb_livefiles_name(listed, i) + 1, NULL, 10);
+        if (other == number) return false;
+        is_early |= other > number;
+    }
+    return is_early;
+}
+
 /* Begins a second store with the tables before a number. */
 static replog_status link_tables(const char *dir, uint64_t end, const char *second,
                                  replog_error *err) {
     DIR *files = opendir(dir);
     if (!files) return error_errno(err, errno, "open directory %s", dir);
     replog_status status = begin(second, err);
-    for (const struct dirent *entry; status == REPLOG_OK && (entry = readdir(files));)
-        if (rocks_is_table(entry->d_name) && strtoull(entry->d_name, NULL, 10) < end)
+    const rocksdb_livefiles_t *listed = read_list(dir);
+    for (const struct dirent *entry; status == REPLOG_OK && (entry = readdir(files));) {
+        uint64_t number = strtoull(entry->d_name, NULL, 10);
+        if (rocks_is_table(entry->d_name) && number < end && !is_replaced(listed, number))
             status = link_table(dir, entry->d_name, second, err);
+    }
+    if (listed) rocksdb_livefiles_destroy(listed);
     (void)closedir(files);
     return status;
 }
@@ -226,10 +261,10 @@ struct mending {
 static void mend_table(const char *name, void *user) {
     struct mending *m = user;
     const struct wal_path table = disk_path(m->dir, name), link = disk_path(m->second, name);
-    if (!rocks_is_table(name) || rocks_table_is_intact(table.text)) return;
+    if (!rocks_is_table(name) || access(link.text, F_OK) || rocks_table_is_intact(table.text))
+        return;
     m->has_damage = true;
-    m->has_failed |=
-        (unlink(link.text) && errno != ENOENT) || !rocks_table_copy_intact(table.text, link.text);
+    m->has_failed |= unlink(link.text) || !rocks_table_copy_intact(table.text, link.text);
 }
 
 /* Replaces the links to damaged tables with copies of their intact blocks. */

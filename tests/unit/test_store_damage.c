@@ -197,14 +197,11 @@ static void a_newer_format_is_no_damage_in_any_version(void **state) {
         assert_int_equal(rocks_fail(NULL, strdup(errors[i].text), "open"), errors[i].status);
 }
 
-/* A kill has left the inputs of a compaction next to its outputs. */
-static void the_intact_tables_have_each_key_once(void **state) {
-    (void)state;
-    struct store *store = open_store(), *intact = NULL;
+/* Leaves the inputs of a compaction next to its outputs, as a kill does. */
+static void leave_replaced_tables(struct store *store, bool changes_values) {
     char pattern[TMP_DIR_BYTES + 8], kept[TMP_DIR_BYTES + 32];
     glob_t old;
     (void)snprintf(pattern, sizeof pattern, "%s/*.sst", dir);
-    rocksdb_compact_range(rocks_of(store)->db, NULL, 0, NULL, 0);
     assert_int_equal(glob(pattern, 0, NULL, &old), 0);
     for (size_t i = 0; i < old.gl_pathc; i++) {
         (void)snprintf(kept, sizeof kept, "%s.kept", old.gl_pathv[i]);
@@ -212,7 +209,7 @@ static void the_intact_tables_have_each_key_once(void **state) {
     }
     for (unsigned n = 0; n < KEYS; n++) {
         if (!seqs[n]) continue;
-        seqs[n]--;
+        seqs[n] -= !changes_values;
         put(store, n);
     }
     rocksdb_compact_range(rocks_of(store)->db, NULL, 0, NULL, 0);
@@ -222,10 +219,34 @@ static void the_intact_tables_have_each_key_once(void **state) {
         assert_int_equal(rename(kept, old.gl_pathv[i]), 0);
     }
     globfree(&old);
+}
+
+static void check_intact_tables(void) {
+    struct store *intact = NULL;
     const struct store_rocksdb_options options = {.dir = dir, .access = STORE_INTACT_TABLES};
     assert_int_equal(store_rocksdb_open(&options, &intact, NULL), REPLOG_OK);
     assert_int_equal(check_scan(intact, &(struct store_range){.is_of_logs = true}), REPLOG_OK);
     store_close(intact);
+}
+
+static void the_intact_tables_have_no_replaced_one(void **state) {
+    (void)state;
+    struct store *store = open_store();
+    for (unsigned n = 0; n < KEYS; n += 9) put(store, n);
+    assert_int_equal(store->ops->flush(store, &(uint64_t){0}, NULL), REPLOG_OK);
+    leave_replaced_tables(store, true);
+    check_intact_tables();
+}
+
+static void without_their_list_the_intact_tables_have_each_key_once(void **state) {
+    (void)state;
+    char current[TMP_DIR_BYTES + 8];
+    struct store *store = open_store();
+    rocksdb_compact_range(rocks_of(store)->db, NULL, 0, NULL, 0);
+    leave_replaced_tables(store, false);
+    (void)snprintf(current, sizeof current, "%s/CURRENT", dir);
+    assert_int_equal(unlink(current), 0);
+    check_intact_tables();
 }
 
 int main(void) {
@@ -234,7 +255,8 @@ int main(void) {
         cmocka_unit_test(a_lack_of_descriptors_is_an_error_and_no_damage),
         cmocka_unit_test(a_table_that_vanishes_from_an_open_store_is_damage),
         cmocka_unit_test(a_newer_format_is_no_damage_in_any_version),
-        cmocka_unit_test(the_intact_tables_have_each_key_once),
+        cmocka_unit_test(the_intact_tables_have_no_replaced_one),
+        cmocka_unit_test(without_their_list_the_intact_tables_have_each_key_once),
     };
     return cmocka_run_group_tests(tests, fill, finish);
 }
