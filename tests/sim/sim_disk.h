@@ -14,9 +14,10 @@
 #define SIM_STORE_DIR "d/store"
 
 struct sim_store_rot {
-    unsigned share;  /* not 0: scans of everything fail at this share of the keys */
-    bool is_found;   /* store_ops.check finds damage */
-    bool stays_shut; /* it opens only with STORE_INTACT_TABLES */
+    unsigned share;      /* not 0: scans of everything fail at this share of the keys */
+    bool is_found;       /* store_ops.check finds damage */
+    bool stays_shut;     /* it opens only with STORE_INTACT_TABLES */
+    bool refuses_writes; /* it does not open with STORE_TO_WRITE */
 };
 
 struct sim_disk {

@@ -264,6 +264,8 @@ replog_status sim_disk_open_store(struct sim_disk *disk, const char *dir, enum s
     if (rot_of(&s->base)->stays_shut && access != STORE_INTACT_TABLES &&
         access != STORE_INTACT_BLOCKS)
         return error_set(err, REPLOG_DATA_LOSS, "the list of the store's tables is damaged");
+    if (rot_of(&s->base)->refuses_writes && access == STORE_TO_WRITE)
+        return error_set(err, REPLOG_DATA_LOSS, "a block of the store's tables is damaged");
     store_mem_crash(s->inner); /* it was closed */
     s->exists = true;
     *store = &s->base;

@@ -182,6 +182,14 @@ static void a_damaged_table_stays_while_nobody_can_replace_it(void **state) {
     }
 }
 
+static void a_store_that_opens_only_for_reading_is_replaced(void **state) {
+    (void)state;
+    harm_stop_all(w);
+    member(1)->disk.rot.refuses_writes = true;
+    harm_start_all(w);
+    assert_whole();
+}
+
 static void the_runs_of_a_store_that_does_not_open_are_a_source(void **state) {
     (void)state;
     harm_stop_all(w);
@@ -378,6 +386,7 @@ int main(int argc, char **argv) {
         TEST(read_errors_of_running_members_pass),
         TEST(two_damaged_tables_suffice_after_the_third_member_is_lost),
         TEST(a_damaged_table_stays_while_nobody_can_replace_it),
+        TEST(a_store_that_opens_only_for_reading_is_replaced),
         TEST(the_runs_of_a_store_that_does_not_open_are_a_source),
         TEST(the_blocks_of_one_run_come_from_several_members),
         TEST(known_damage_outlasts_a_restart),

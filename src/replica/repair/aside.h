@@ -19,8 +19,9 @@ bool aside_has_any(const struct replica_io *io, const char *path);
 bool aside_has_files(const struct disk *disk, const char *dir);
 
 /* Marks in the directory of a store or a WAL. */
-#define ASIDE_STAYS "STAYS" /* it was replaced on purpose, and does not return */
-#define ASIDE_KEPT  "KEEP"  /* for a person: it goes only if the disk is full */
+#define ASIDE_STAYS                                                                                \
+    "STAYS"               /* it does not return: it was replaced on purpose, or has failed since */
+#define ASIDE_KEPT "KEEP" /* for a person: it goes only if the disk is full */
 /* The subdirectory in which the successor of a store is built. */
 #define STORE_NEXT "next"
 

@@ -281,7 +281,9 @@ static replog_status carry_out(struct replica *r, enum repair_action action, uns
     const char *path = store_path_of(r);
     if (action == REPAIR_RETURN_STORE) {
         r->has_store_returned = true;
-        return aside_return_store(r->io, path, old, err);
+        /* A search only reads, so the store may still fail. It must not return for ever then. */
+        replog_status status = aside_return_store(r->io, path, old, err);
+        return status ? status : disk_put_mark(r->io->disk, path, ASIDE_STAYS, 0, err);
     }
     if (action == REPAIR_REPLACE_STORE)
         return aside_store(r->io, path, wal_base(r->wal).seq ? HEIR_HAS_HISTORY : HEIR_IS_EMPTY,
