@@ -182,6 +182,16 @@ static void a_damaged_table_stays_while_nobody_can_replace_it(void **state) {
     }
 }
 
+/* Otherwise its status would advise a new cluster, and it would accept that. */
+static void a_member_reports_a_wal_aside_from_its_start(void **state) {
+    (void)state;
+    harm_stop_all(w);
+    sim_member_damaged(member(1), SIM_DISK_DAMAGED);
+    assert_int_equal(disk_mem_damage(member(1)->disk.mem, SIM_LOG_DIR "/MANIFEST", 40, 1), 0);
+    world_start(w, 1);
+    assert_true(replica_stats(member(1)->replica)->has_wal_aside);
+}
+
 static void a_store_that_opens_only_for_reading_is_replaced(void **state) {
     (void)state;
     harm_stop_all(w);
@@ -386,6 +396,7 @@ int main(int argc, char **argv) {
         TEST(read_errors_of_running_members_pass),
         TEST(two_damaged_tables_suffice_after_the_third_member_is_lost),
         TEST(a_damaged_table_stays_while_nobody_can_replace_it),
+        TEST(a_member_reports_a_wal_aside_from_its_start),
         TEST(a_store_that_opens_only_for_reading_is_replaced),
         TEST(the_runs_of_a_store_that_does_not_open_are_a_source),
         TEST(the_blocks_of_one_run_come_from_several_members),

@@ -41,6 +41,10 @@ bool aside_has_any(const struct replica_io *io, const char *path) {
     return false;
 }
 
+bool aside_awaits_wal(const struct replica_io *io, const struct wal *wal) {
+    return wal_identity(wal).bootstrap == WAL_EMPTY && aside_has_any(io, wal_dir(wal));
+}
+
 bool aside_is_kept(const struct replica_io *io, const char *path) {
     for (unsigned n = 1; n <= ASIDE_MAX; n++)
         if (disk_has_mark(io->disk, aside_path(path, n).text, ASIDE_KEPT, NULL)) return true;

@@ -17,6 +17,8 @@ struct wal_path aside_path(const char *path, unsigned n);
 bool aside_exists(const struct replica_io *io, const char *path, unsigned n);
 bool aside_has_any(const struct replica_io *io, const char *path);
 bool aside_has_files(const struct disk *disk, const char *dir);
+/* Returns true if this WAL is empty, and has taken the place of one that was set aside. */
+bool aside_awaits_wal(const struct replica_io *io, const struct wal *wal);
 
 /* Marks in the directory of a store or a WAL. */
 #define ASIDE_STAYS                                                                                \

@@ -293,6 +293,7 @@ static replog_status carry_out(struct replica *r, enum repair_action action, uns
 }
 
 static void note_opened(struct replica *r) {
+    r->stats.has_wal_aside = aside_awaits_wal(r->io, r->wal); /* before anyone can call init */
     damage_load_wal(&r->damage, r->io->disk, r->wal);
     aside_note_cluster(r->io, store_path_of(r), r->wal);
     (void)disk_remove_mark(r->io->disk, store_path_of(r), ASIDE_STAYS, NULL);

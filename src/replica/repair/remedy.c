@@ -79,7 +79,7 @@ static void probe(struct remedy *m, const struct replica_view *v) {
     if ((v->bootstrap != WAL_EMPTY && !v->is_seeding) || began_ms < m->probe_ms) return;
     m->old_directory_opens = aside_find_wal(r->io, &r->options, r->wal);
     m->old_store_opens = v->is_seeding && aside_find_store(r->io, &r->options, r->wal, false, &seq);
-    r->stats.has_wal_aside = v->bootstrap == WAL_EMPTY && aside_has_any(r->io, wal_dir(r->wal));
+    r->stats.has_wal_aside = aside_awaits_wal(r->io, r->wal);
     uint64_t now_ms = clock_mono_ms();
     m->probe_pause_ms = min_u64(max_u64(2 * m->probe_pause_ms, FIRST_PAUSE_MS), MOST_PAUSE_MS);
     m->probe_ms = now_ms + max_u64(m->probe_pause_ms, REST_TIMES * (now_ms - began_ms));
