@@ -147,6 +147,40 @@ static void a_deleted_log_is_erased_although_all_members_keep_restarting(void **
     assert_int_equal(files_with_secret(), 0);
 }
 
+static replog_status get(const char *key) {
+    struct sim_member *m = sim_member(w->sim, world_leader(w, 10000));
+    struct sim_scope scope = sim_member_enter(m);
+    replog_status status = replica_get(m->replica, slice_of_text("a"), 0, slice_of_text(key), NULL,
+                                       &(struct key_version){0}, &(replog_error){0});
+    sim_member_leave(scope);
+    return status;
+}
+
+static void a_record_that_is_deleted_from_within_a_batch_loses_its_key(void **state) {
+    (void)state;
+    struct core_event event = {.type = CORE_EV_APPEND, .append = {.ack = ACK_QUORUM}};
+    struct log_record deletion = {.change = LOG_SET};
+    struct block_builder b;
+    change_log(LOG_CREATE);
+    deletion.id = world_snapshot(w, world_leader(w, 10000)).last_seq;
+    block_begin(&b);
+    for (const char *key = "123"; *key; key++)
+        assert_int_equal(block_add(&b, REPLOG_OP_PUT, slice_of_text(key), slice_of_text("v"), NULL),
+                         REPLOG_OK);
+    block_add_control(&b, REPLOG_OP_COMMIT, (struct slice){0});
+    block_set_log(&b, slice_of_text("a"));
+    event.append.block = block_finish(&b, &event.append.n_records, &event.append.flags);
+    block_builder_free(&b);
+    (void)succeeds(event);
+    blob_unref(event.append.block);
+    log_record_set_topic(&deletion, TOPIC_START_OFFSET, 1);
+    (void)succeeds(
+        (struct core_event){.type = CORE_EV_LOG, .log = {.name = "a", .record = &deletion}});
+    world_run(w, 5000);
+    assert_int_equal(get("123"), REPLOG_NOT_FOUND);
+    assert_int_equal(get("23"), REPLOG_OK);
+}
+
 static void an_idle_cluster_comes_to_rest(void **state) {
     (void)state;
     change_log(LOG_CREATE);
@@ -163,6 +197,7 @@ int main(void) {
         TEST(a_truncated_default_log_is_erased_and_stays_in_the_wal),
         TEST(old_groups_are_erased_from_a_reused_file),
         TEST(a_deleted_log_is_erased_although_all_members_keep_restarting),
+        TEST(a_record_that_is_deleted_from_within_a_batch_loses_its_key),
         TEST(an_idle_cluster_comes_to_rest),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
