@@ -524,7 +524,8 @@ class Appender:
         self.sent, self.told = [], False
         self.out_path = os.path.join(cluster.test.dir, f"append-{prefix}.out")
         self.err_path = os.path.join(cluster.test.dir, f"append-{prefix}.err")
-        argv = [cluster.replog, "-e", cluster.endpoints, "--json", *cluster.cli_options,
+        options = [o for o in cluster.cli_options if not str(o).startswith("--timeout=")]
+        argv = [cluster.replog, "-e", cluster.endpoints, "--json", *options,
                 "--timeout", str(int(call_ms * SLOW)), "append", "--file", "-", "--batch",
                 str(batch), *["--whole-batches"] * whole_batches]
         self.process = spawn(argv, stdin=subprocess.PIPE, stdout=open(self.out_path, "wb"),
