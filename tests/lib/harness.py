@@ -524,7 +524,7 @@ class Appender:
         self.sent, self.told = [], False
         self.out_path = os.path.join(cluster.test.dir, f"append-{prefix}.out")
         self.err_path = os.path.join(cluster.test.dir, f"append-{prefix}.err")
-        options = [o for o in cluster.cli_options if not str(o).startswith("--timeout=")]
+        options = last_values(cluster.cli_options, replaced=("--timeout",))
         argv = [cluster.replog, "-e", cluster.endpoints, "--json", *options,
                 "--timeout", str(int(call_ms * SLOW)), "append", "--file", "-", "--batch",
                 str(batch), *["--whole-batches"] * whole_batches]

@@ -33,10 +33,14 @@ static struct replica_reply succeeds(struct core_event event) {
     return world_request(w, token)->reply;
 }
 
-static void change_log(enum log_change change) {
-    const struct log_record record = {.change = change};
-    (void)succeeds(
-        (struct core_event){.type = CORE_EV_LOG, .log = {.name = "a", .record = &record}});
+/* Returns the id of the log. */
+static uint64_t change(const struct log_record *record) {
+    const struct core_event event = {.type = CORE_EV_LOG, .log = {.name = "a", .record = record}};
+    return succeeds(event).log.id;
+}
+
+static void change_log(enum log_change kind) {
+    (void)change(&(struct log_record){.change = kind});
 }
 
 /* Appends n values that consist of one letter. Returns the last seq. */
@@ -159,10 +163,10 @@ static replog_status get(const char *key) {
 static void a_record_that_is_deleted_from_within_a_batch_loses_its_key(void **state) {
     (void)state;
     struct core_event event = {.type = CORE_EV_APPEND, .append = {.ack = ACK_QUORUM}};
-    struct log_record deletion = {.change = LOG_SET};
+    struct log_record creation = {.change = LOG_CREATE}, deletion = {.change = LOG_SET};
     struct block_builder b;
-    change_log(LOG_CREATE);
-    deletion.id = world_snapshot(w, world_leader(w, 10000)).last_seq;
+    log_record_set_topic(&creation, TOPIC_POLICY, TOPIC_EXPIRES);
+    deletion.id = change(&creation);
     block_begin(&b);
     for (const char *key = "123"; *key; key++)
         assert_int_equal(block_add(&b, REPLOG_OP_PUT, slice_of_text(key), slice_of_text("v"), NULL),
@@ -174,8 +178,7 @@ static void a_record_that_is_deleted_from_within_a_batch_loses_its_key(void **st
     (void)succeeds(event);
     blob_unref(event.append.block);
     log_record_set_topic(&deletion, TOPIC_START_OFFSET, 1);
-    (void)succeeds(
-        (struct core_event){.type = CORE_EV_LOG, .log = {.name = "a", .record = &deletion}});
+    (void)change(&deletion);
     world_run(w, 5000);
     assert_int_equal(get("123"), REPLOG_NOT_FOUND);
     assert_int_equal(get("23"), REPLOG_OK);
