@@ -1,6 +1,6 @@
 /* cache_demand.h: decides which writes pass the page cache. A direct write costs less processor
  * time, but each later reader then costs bandwidth of the disk. So large writes use the cache while
- * readers come to the files for what was written. Thread-safe; all zero at first. */
+ * readers take new records from the files. Thread-safe; all zero at first. */
 #ifndef DISK_CACHE_DEMAND_H
 #define DISK_CACHE_DEMAND_H
 
