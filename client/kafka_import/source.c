@@ -341,7 +341,7 @@ static void fetch(struct read *r, size_t place) {
         if (!is_due(p) || p->leader != first->leader) continue;
         if (!last || last->topic != p->topic)
             topics[request.topics.n++] =
-                (struct kafka_fetch_topic){slice_of_text(p->topic->name), {&items[n], 0}};
+                (struct kafka_fetch_topic){slice_of_text(p->topic->name), {0}, {&items[n], 0}};
         topics[request.topics.n - 1].partitions.n++;
         items[n++] =
             (struct kafka_fetch_partition){p->index, -1, (int64_t)p->from, -1, -1, PARTITION_BYTES};

@@ -44,6 +44,37 @@ def describe(k, **topic):
     return call(k, "Metadata", 12, topics=[topic]).topics[0]
 
 
+def fetch_by_id(k, topic_id, **session):
+    """Returns the session, and the error and the size of the records of partitions 0 and 1."""
+    topics = [{"topic_id": topic_id, "partitions": [
+        {"partition_index": i, "partition_max_bytes": 1 << 20} for i in (0, 1)]}]
+    reply = call(k, "Fetch", 13, replica_id=-1, topics=topics, **session)
+    equal({topic.topic_id for topic in reply.responses}, {topic_id}, "the ids in the reply")
+    return reply.session_id, [(p.error_code, bool(p.records))
+                              for topic in reply.responses for p in topic.partitions]
+
+
+def test_a_fetch_by_id_never_reads_a_topic_that_was_created_again(t):
+    c = kafka_cluster(t)
+    k, in_session = connect(c).create("a", 2), connect(c)
+    old = describe(k, name="a").topic_id
+    session, answers = fetch_by_id(in_session, old, session_epoch=0)
+    equal(answers, [(0, False)] * 2, "the empty topic")
+    equal(k.delete("a"), 0, "the deletion")
+    k.create("a", 2)
+    for record in numbered(2, partitions=2):
+        k.write("a", [record])
+    gone = [(UNKNOWN_TOPIC_ID, False)] * 2
+    equal(fetch_by_id(in_session, old, session_id=session, session_epoch=1)[1], gone, "a session")
+    equal(fetch_by_id(k, old)[1], gone, "the old id")
+    new = describe(k, name="a").topic_id
+    equal(c[1].stop(), 0, "the exit status")
+    c[1].start()
+    c.leader()
+    equal(fetch_by_id(connect(c), new)[1], [(0, True)] * 2, "the new id, as the first request")
+    equal(fetch_by_id(connect(c), bytes(16))[1], gone, "no id")
+
+
 def test_a_new_creation_fences_the_old_epoch_and_id(t):
     k = connect(kafka_cluster(t)).create("a").create("other")
     old, old_id, other = leader_epoch(k, "a"), describe(k, name="a").topic_id, describe(

@@ -163,7 +163,13 @@ def test_consumers_skip_nothing_of_a_topic_that_was_created_again(t, kind):
     keys = await_keys(consumers, write(k, "old", 10, 10))
     with suspended(consumers):
         equal(k.delete("a"), 0, "deleting the topic")
-        keys |= write(k.create("a", 2), "new", 20, 11)
+        keys |= (new := write(k.create("a", 2), "new", 20, 11))
+    if kind == "franz-go":  # it fails a topic whose id has changed, also with Kafka
+        for consumer in consumers:
+            with pytest.raises(Loss, match="reports: UNKNOWN_TOPIC_ID"):
+                consumer.await_keys(keys)
+            equal(new & {*consumer.keys}, set(), "the new records before the error")
+        consumers, keys = start_consumers(c, kind), new
     await_keys(consumers, keys)
     equal(sorted(consumers[0].keys), sorted(keys), "the records of the consumer without a group")
 

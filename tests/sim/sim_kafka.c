@@ -106,7 +106,7 @@ static void send_fetch(struct sim_kafka *k, const struct sim_partition *a, uint3
         .fetch_offset = a->offset,
         .partition_max_bytes =
             (int64_t)sim_tenant_pick(k->t, 1, sim_tenant_one_in(k->t, 2) ? 500 : 100000)};
-    struct kafka_fetch_topic topic = {slice_of_text(sim_log_name(a->log)), {&partition, 1}};
+    struct kafka_fetch_topic topic = {slice_of_text(sim_log_name(a->log)), {0}, {&partition, 1}};
     const struct site site = sim_port_site(k->t->sim, k->member); /* so the member serves it */
     const struct kafka_fetch_request request = {.max_wait_ms = wait_ms,
                                                 .min_bytes = 1,

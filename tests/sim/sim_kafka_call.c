@@ -5,6 +5,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "server/kafka/apis.h"
+#include "server/kafka/records/fetch_ids.h"
 #include "sim_port.h"
 
 enum { CONNECT_MS = 400, CALL_MS = 1500, AT_CORRELATION = 8 };
@@ -89,9 +90,14 @@ static const struct api *find_api(const char *name) {
     return apis_at(i);
 }
 
+static int version_of(const struct sim_kafka *k, const struct api *api) {
+    if (k->version) return k->version;
+    return api->request == &kafka_fetch_request_type ? FETCH_IDS_VERSION - 1 : api->highest_version;
+}
+
 void sim_kafka_send(struct sim_kafka *k, const char *name, const void *request) {
     const struct api *api = find_api(name);
-    int version = k->version ? k->version : api->highest_version;
+    int version = version_of(k, api);
     const struct kafka_header header = {api->key, version, 0, {0}};
     struct buffer frame = {0};
     buffer_u32(&frame, 0);
@@ -111,7 +117,7 @@ void sim_kafka_release(struct sim_kafka *k) {
 
 const void *sim_kafka_receive(struct sim_kafka *k, const char *name, uint32_t timeout_ms) {
     const struct api *api = find_api(name);
-    int version = k->version ? k->version : api->highest_version;
+    int version = version_of(k, api);
     if (!await(k, has_reply, timeout_ms)) return NULL;
     size_t size_bytes = 4 + (size_t)kafka_get(k->in.data, 4);
     buffer_clear(&k->reply);

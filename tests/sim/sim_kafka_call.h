@@ -15,7 +15,7 @@ struct sim_kafka {
     struct sim_conn *conn; /* NULL: it is closed */
     unsigned listener;     /* of that connection */
     bool is_open;
-    int version;     /* of requests and replies; 0: the highest */
+    int version;     /* of requests and replies; 0: the highest with the names of topics */
     bool holds_back; /* the next request waits in `held` for sim_kafka_release */
     int64_t n_sent, n_taken;
     struct buffer in, reply, held;

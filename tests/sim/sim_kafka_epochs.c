@@ -40,7 +40,7 @@ static void check_fetch(struct sim_kafka *k, struct leadership old, struct leade
     struct kafka_fetch_partition partition = {.current_leader_epoch = old.epoch,
                                               .fetch_offset =
                                                   sim_kafka_draw_offset(k->t, SIM_OTHER_TOPIC)};
-    struct kafka_fetch_topic topic = {topic_name(), {&partition, 1}};
+    struct kafka_fetch_topic topic = {topic_name(), {0}, {&partition, 1}};
     const struct kafka_fetch_reply *reply = sim_kafka_call(
         k, "Fetch", &(struct kafka_fetch_request){.session_epoch = -1, .topics = {&topic, 1}});
     const struct slice records =

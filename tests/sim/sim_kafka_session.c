@@ -47,7 +47,7 @@ static void view_member(const struct session_reader *x, struct replica_view *vie
 static void send_fetch(struct session_reader *x, uint32_t wait_ms) {
     struct kafka_fetch_partition partitions[N_TOPICS];
     struct kafka_fetch_topic topics[N_TOPICS];
-    struct kafka_numbered_topic forgotten[N_TOPICS];
+    struct kafka_forgotten_topic forgotten[N_TOPICS];
     struct kafka_index first = {0};
     struct kafka_fetch_request request = {.max_wait_ms = wait_ms,
                                           .min_bytes = 1,
@@ -65,10 +65,10 @@ static void send_fetch(struct session_reader *x, uint32_t wait_ms) {
         partitions[i] = (struct kafka_fetch_partition){.fetch_offset = p->offset,
                                                        .partition_max_bytes = 1 << 20};
         if (p->is_wanted && (is_new || p->offset != p->sent_offset))
-            topics[request.topics.n++] = (struct kafka_fetch_topic){name, {&partitions[i], 1}};
+            topics[request.topics.n++] = (struct kafka_fetch_topic){name, {0}, {&partitions[i], 1}};
         if (!p->is_wanted && !is_new)
             forgotten[request.forgotten_topics_data.n++] =
-                (struct kafka_numbered_topic){name, {&first, 1}};
+                (struct kafka_forgotten_topic){name, {0}, {&first, 1}};
         if (is_new) p->end_offset = -1;
         p->is_in_session = p->is_wanted;
         p->sent_offset = p->offset;

@@ -42,7 +42,7 @@ static void fetch_main(void *arg) {
     struct fetching *f = arg;
     struct kafka_fetch_partition partition = {.fetch_offset = f->offset,
                                               .partition_max_bytes = f->max_bytes};
-    struct kafka_fetch_topic topic = {slice_of_text("a"), {&partition, 1}};
+    struct kafka_fetch_topic topic = {slice_of_text("a"), {0}, {&partition, 1}};
     const struct kafka_fetch_reply *reply =
         sim_kafka_call(&k, "Fetch",
                        &(struct kafka_fetch_request){

@@ -9,6 +9,7 @@
  * NOT_LEADER. Its index may have had no round, so its ends may be those of a leader that was just
  * replaced. A fetch that has expected such a reply in vain begins again, with a round. */
 #include "server/kafka/records/handlers.h"
+#include "server/kafka/records/fetch_ids.h"
 #include "server/kafka/records/fetch_read.h"
 #include "server/kafka/records/fetch_session.h"
 #include "server/kafka/connections/frames.h"
@@ -56,7 +57,8 @@ static void release(struct request *r) {
 static void answer(const struct fetch *x, const struct partition *p, struct kafka_batches *b,
                    uint64_t leader) {
     struct kafka_fetched_partition *out = p->out;
-    enum kafka_error error = p->error ? p->error : x->refusal;
+    /* Without a read index, an id may only seem unknown. */
+    enum kafka_error error = p->error && (p->topic.data || !x->refusal) ? p->error : x->refusal;
     kafka_batches_finish(b);
     kafka_batches_stamp(b, p->leader_epoch);
     if (b->bytes.size_bytes) error = KAFKA_OK; /* the next fetch finds the error again */
@@ -266,7 +268,10 @@ static enum step read_next(struct request *r) {
     return request_idle(r);
 }
 
-enum step fetch_begin(struct request *r) {
+/* ---- The beginning */
+
+/* If the read index for the topics' ids has failed, the request has its `refusal`. */
+static enum step begin_with_names(struct request *r) {
     const struct kafka_fetch_request *in = r->in;
     struct kafka_fetch_reply *out = r->out;
     struct fetch *x = r->state = REQUEST_NEW(r, struct fetch);
@@ -278,6 +283,7 @@ enum step fetch_begin(struct request *r) {
         (void)fetch_session_join(r, &x->list);
     } else {
         if (!PARTITIONS_LIST(r, in->topics, out->responses, ACL_READ, &x->list)) return STEP_DONE;
+        fetch_ids_copy(r, x->list);
         x->fetched = kafka_allocate(&r->arena, x->list.n, sizeof *x->fetched);
     }
     if (r->arena.failed) return STEP_DONE;
@@ -288,9 +294,24 @@ enum step fetch_begin(struct request *r) {
         return refuse(r, KAFKA_UNSUPPORTED_VERSION);
     }
     x->is_at_follower = !replica_topics(r->s->replica).leads;
-    if (x->is_at_follower && !steering_admits(r)) return refuse(r, KAFKA_NOT_LEADER);
+    if (r->refusal.status || (x->is_at_follower && !steering_admits(r)))
+        return refuse(r, KAFKA_NOT_LEADER);
     /* The store wakes idle partitions. A fetch that does not wait would miss their new records. */
     bool may_miss = x->session && x->list.n < fetch_session_size(x->session) &&
                     (in->max_wait_ms <= 0 || in->min_bytes <= 0);
     return look_up(r, may_miss ? INDEX_APPLIED : expects_backlog(r) ? INDEX_RECENT : 0);
+}
+
+static enum step resolve_ids(struct request *r) {
+    (void)fetch_ids_resolve(r);
+    r->awaits_index = true;
+    return begin_with_names(r);
+}
+
+enum step fetch_begin(struct request *r) {
+    if (r->version < FETCH_IDS_VERSION) return begin_with_names(r);
+    r->topics = topics_acquire(r->c->port, 0);
+    if (fetch_ids_resolve(r)) return begin_with_names(r);
+    unsigned flags = replica_topics(r->s->replica).leads ? 0 : INDEX_BRIEFLY;
+    return partitions_index(r, (struct partitions){0}, flags | INDEX_TOPICS, resolve_ids);
 }

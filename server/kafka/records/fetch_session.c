@@ -6,6 +6,7 @@
 #include "base/check.h"
 #include "base/array.h"
 #include "server/kafka/connections/request.h"
+#include "server/kafka/records/fetch_ids.h"
 #include "server/kafka/topics/watches.h"
 
 enum {
@@ -29,6 +30,7 @@ TAILQ_HEAD(entries, session_entry);
 struct fetch_session {
     struct kafka_port *port;
     int64_t id, epoch; /* of the next request */
+    bool has_ids;      /* its requests name topics by their ids */
     void *tree;        /* all entries, for tsearch */
     size_t n;
     struct entries idle, due, joined; /* `joined`: the running fetch has them */
@@ -41,14 +43,20 @@ struct fetch_session {
 
 /* ---- Entries */
 
-static int compare(const void *a, const void *b) {
-    const struct partition *p = a, *q = b;
-    return p->index != q->index ? (p->index > q->index ? 1 : -1)
-                                : slice_compare(p->topic, q->topic);
+/* An entry with an id keeps its name when its topic is deleted, but later requests lack it. */
+static int compare_topics(const struct partition *p, const struct partition *q) {
+    int order = memcmp(&p->topic_id, &q->topic_id, sizeof p->topic_id);
+    return order || p->topic_id.low ? order : slice_compare(p->topic, q->topic);
 }
 
-static struct session_entry *find(struct fetch_session *s, struct slice topic, int64_t index) {
-    const struct partition key = {.topic = topic, .index = (uint64_t)index};
+static int compare(const void *a, const void *b) {
+    const struct partition *p = a, *q = b;
+    return p->index != q->index ? (p->index > q->index ? 1 : -1) : compare_topics(p, q);
+}
+
+static struct session_entry *find(struct fetch_session *s, struct slice topic, struct kafka_uuid id,
+                                  int64_t index) {
+    const struct partition key = {.topic = topic, .topic_id = id, .index = (uint64_t)index};
     struct session_entry **found = tfind(&key, &s->tree, compare);
     return found ? *found : NULL;
 }
@@ -78,7 +86,9 @@ static bool charge(struct fetch_session *s, size_t size_bytes) {
 }
 
 /* Returns NULL at a limit, or if out of memory. */
-static struct session_entry *add(struct fetch_session *s, struct slice topic, int64_t index) {
+static struct session_entry *add(struct fetch_session *s, const struct kafka_fetch_topic *asked,
+                                 int64_t index) {
+    const struct slice topic = asked->name;
     size_t capacity = s->capacity;
     // NOLINTNEXTLINE(bugprone-sizeof-expression)
     if (s->n == PORT_MAX_PARTITIONS || !ARRAY_GROW(s->list, s->n, s->capacity)) return NULL;
@@ -86,7 +96,9 @@ static struct session_entry *add(struct fetch_session *s, struct slice topic, in
     struct session_entry *e = calloc(1, sizeof *e + topic.size_bytes);
     if (!e) return NULL;
     struct partition *p = &e->partition;
-    p->topic = (struct slice){memcpy(e->topic, topic.data, topic.size_bytes), topic.size_bytes};
+    if (topic.data)
+        p->topic = (struct slice){memcpy(e->topic, topic.data, topic.size_bytes), topic.size_bytes};
+    p->topic_id = asked->topic_id;
     p->index = (uint64_t)index;
     p->in = &e->in;
     p->watch.queue = &s->changed;
@@ -127,7 +139,9 @@ void fetch_session_close(struct connection *c) {
 }
 
 /* Checks the limit first, because a client whose session is declined asks again in each fetch. */
-static bool open_session(struct connection *c, const struct kafka_fetch_request *in) {
+static bool open_session(const struct request *r) {
+    const struct kafka_fetch_request *in = r->in;
+    struct connection *c = r->c;
     size_t size_bytes = atomic_load(&c->port->session_bytes);
     for (size_t i = 0; i < in->topics.n; i++)
         size_bytes += in->topics.items[i].partitions.n *
@@ -136,6 +150,7 @@ static bool open_session(struct connection *c, const struct kafka_fetch_request 
     if (!s) return false;
     c->session = s;
     s->port = c->port;
+    s->has_ids = r->version >= FETCH_IDS_VERSION;
     s->id = (int64_t)(atomic_fetch_add(&c->port->opened_sessions, 1) % INT32_MAX) + 1;
     TAILQ_INIT(&s->idle);
     TAILQ_INIT(&s->due);
@@ -151,17 +166,17 @@ static bool update(struct fetch_session *s, const struct kafka_fetch_request *in
         const struct kafka_fetch_topic *topic = &in->topics.items[i];
         for (size_t k = 0; k < topic->partitions.n; k++) {
             const struct kafka_fetch_partition *asked = &topic->partitions.items[k];
-            struct session_entry *e = find(s, topic->name, asked->partition_index);
-            if (!e && !(e = add(s, topic->name, asked->partition_index))) return false;
+            struct session_entry *e = find(s, topic->name, topic->topic_id, asked->partition_index);
+            if (!e && !(e = add(s, topic, asked->partition_index))) return false;
             e->in = *asked;
             wake(s, e);
         }
     }
     for (size_t i = 0; i < in->forgotten_topics_data.n && s->epoch != OPENING_EPOCH; i++) {
-        const struct kafka_numbered_topic *topic = &in->forgotten_topics_data.items[i];
+        const struct kafka_forgotten_topic *topic = &in->forgotten_topics_data.items[i];
         for (size_t k = 0; k < topic->partitions.n; k++) {
             struct session_entry *e =
-                find(s, topic->name, topic->partitions.items[k].partition_index);
+                find(s, topic->name, topic->topic_id, topic->partitions.items[k].partition_index);
             if (e) forget(s, e);
         }
     }
@@ -183,7 +198,13 @@ struct fetch_session *fetch_session_begin(struct request *r) {
             is_known ? KAFKA_INVALID_FETCH_SESSION_EPOCH : KAFKA_FETCH_SESSION_ID_NOT_FOUND;
         return NULL;
     }
-    if ((!opens || open_session(c, in)) && update(c->session, in)) return c->session;
+    if (!opens && c->session->has_ids != (r->version >= FETCH_IDS_VERSION)) {
+        out->error_code = KAFKA_FETCH_SESSION_TOPIC_ID_ERROR;
+        return NULL;
+    }
+    /* After a refusal, an id may only seem unknown, and its entry would stay so. */
+    if (!r->refusal.status && (!opens || open_session(r)) && update(c->session, in))
+        return c->session;
     fetch_session_close(c);
     stats_add(&c->port->declined_sessions, 1);
     if (!opens) out->error_code = KAFKA_FETCH_SESSION_ID_NOT_FOUND;
@@ -240,6 +261,7 @@ void fetch_session_reply(struct request *r) {
     struct kafka_fetch_reply *out = r->out;
     struct kafka_fetched_partition *next = kafka_allocate(&r->arena, x->list.n, sizeof *next);
     struct kafka_fetched_topic *topic = NULL;
+    const struct partition *last = NULL; /* in the reply */
     if (!next || !KAFKA_FILL(&r->arena, out->responses, x->list.n)) return;
     review(x->session, r);
     out->session_id = x->session->id;
@@ -253,9 +275,10 @@ void fetch_session_reply(struct request *r) {
         e->sent_start = answer->log_start_offset;
         e->sent_end = answer->high_watermark;
         e->sent_stable = answer->last_stable_offset;
-        if (!topic || slice_compare(topic->name, e->partition.topic) != 0) {
+        if (!topic || compare_topics(last, &e->partition) != 0) {
+            last = &e->partition;
             topic = &out->responses.items[out->responses.n++];
-            *topic = (struct kafka_fetched_topic){e->partition.topic, {next, 0}};
+            *topic = (struct kafka_fetched_topic){last->topic, last->topic_id, {next, 0}};
         }
         topic->partitions.n++;
         *next = *answer;

@@ -33,11 +33,17 @@ static enum kafka_error name_partition(struct request *r, struct partition *p,
     return partitions_permit(r, log, operation) ? KAFKA_OK : KAFKA_TOPIC_AUTHORIZATION_FAILED;
 }
 
+static enum kafka_error check_name(const struct request *r, struct slice topic) {
+    if (!topic.data) return KAFKA_UNKNOWN_TOPIC_ID;
+    if (topics_is_name(topic)) return KAFKA_OK;
+    request_log_topic(r, topic, TOPICS_NAME_RULES);
+    return KAFKA_INVALID_TOPIC;
+}
+
 void partitions_name(struct request *r, struct partition *p, enum acl_operation operation) {
-    bool is_valid = topics_is_name(p->topic);
-    if (!is_valid) request_log_topic(r, p->topic, TOPICS_NAME_RULES);
+    enum kafka_error error = check_name(r, p->topic);
     p->log = NULL;
-    p->error = is_valid ? name_partition(r, p, operation) : KAFKA_INVALID_TOPIC;
+    p->error = error ? error : name_partition(r, p, operation);
 }
 
 struct any_topic {
@@ -74,15 +80,14 @@ bool partitions_list(struct request *r, size_t n_topics, const void *from, struc
         uint8_t *items = kafka_allocate(&r->arena, asked.partitions.n, out.partition_bytes);
         if (r->arena.failed) return false;
         put_topic(to, out, i, (struct any_topic){name, {items, asked.partitions.n}});
-        bool is_valid = topics_is_name(name);
-        if (!is_valid) request_log_topic(r, name, TOPICS_NAME_RULES);
+        enum kafka_error error = check_name(r, name);
         for (size_t k = 0; k < asked.partitions.n; k++, p++) {
             p->topic = name;
             p->in = (const uint8_t *)asked.partitions.items + k * in.partition_bytes;
             p->out = items + k * out.partition_bytes;
             memcpy(&p->index, (const uint8_t *)p->in + in.index_at, sizeof p->index);
             memcpy((uint8_t *)p->out + out.index_at, &p->index, sizeof p->index);
-            p->error = is_valid ? name_partition(r, p, operation) : KAFKA_INVALID_TOPIC;
+            p->error = error ? error : name_partition(r, p, operation);
         }
     }
     r->c->work_bytes += n * sizeof *p;
@@ -127,13 +132,22 @@ static bool is_copying(const struct log_table *table, struct slice topic) {
     return mark && mark->state.topic[TOPIC_LAST_PARTITION] > 0;
 }
 
+/* Returns true if the topic with the requested id was deleted. `log` is the partition's, or NULL. */
+static bool is_id_gone(const struct partition *p, const struct named_log *log,
+                       const struct log_table *table) {
+    if (!p->topic_id.low) return false;
+    const struct named_log *first = p->index == 0 ? log : log_table_find(table, p->topic);
+    return !first || first->state.id != (uint64_t)p->topic_id.low;
+}
+
 /* Hides an unfinished topic copy from a Fetch: its early end would reset a consumer's position. */
 static void look_up(const struct indexing *x, struct partition *p, const struct log_table *table) {
     const struct named_log *log = log_table_find(table, slice_of_text(p->log));
-    if (!log || ((x->flags & INDEX_WATCHES) && is_copying(table, p->topic))) {
+    if (is_id_gone(p, log, table))
+        p->error = KAFKA_UNKNOWN_TOPIC_ID;
+    else if (!log || ((x->flags & INDEX_WATCHES) && is_copying(table, p->topic)))
         p->error = KAFKA_UNKNOWN_TOPIC;
-        return;
-    }
+    if (p->error) return;
     const struct log_state *s = &log->state;
     p->log_id = s->id;
     p->start_offset = log_state_start_offset(s);

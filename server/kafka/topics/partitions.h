@@ -6,7 +6,8 @@
 #include "server/kafka/topics/topics.h"
 
 struct partition {
-    struct slice topic;
+    struct slice topic;         /* null: the request has an id that no topic has */
+    struct kafka_uuid topic_id; /* zero: the request has only the name */
     uint64_t index;
     const char *log;        /* may be NULL after an error */
     const void *in;         /* its items in the request and in the reply */

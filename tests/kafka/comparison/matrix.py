@@ -141,6 +141,7 @@ class Matrix(Sequence):
 
     def probe(self, api, case=USUAL, /, version=None, **request):
         version = self.version(api) if version is None else version
+        request = self.pair.with_ids(api, request)
         both = Both(*Exchange(self.users, api, version, case, request).receive())
         check(not any(isinstance(reply, str) for reply in both), f"{api} {version}: {both}")
         self.pair.compared.add((api, version))

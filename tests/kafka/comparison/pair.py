@@ -18,6 +18,7 @@ IDS = {"topic_id", "member_id", "leader", "session_id"}
 EPOCHS = {"leader_epoch", "current_leader_epoch", "committed_leader_epoch"}
 INTERNAL = OFFSETS_TOPIC, _ = "__consumer_offsets", "__transaction_state"
 TIMEOUT_MS = 30_000
+UNKNOWN_ID = bytes(range(16))
 CHANGE_RIGHTS = {"CreateAcls", "DeleteAcls", "AlterUserScramCredentials"}
 CHANGE_METADATA = {"CreateTopics", "DeleteTopics", "CreatePartitions", "AlterConfigs",
                    "IncrementalAlterConfigs", "Metadata", *CHANGE_RIGHTS}
@@ -177,7 +178,15 @@ class Pair:
             server.clear()
         self.settle()
 
+    def with_ids(self, api, request):
+        """Newer versions of Fetch have only the ids of topics."""
+        return request | {
+            field: [topic | {"topic_id": self.topics.get(topic["name"], [UNKNOWN_ID])[0]}
+                    for topic in request.get(field, ())]
+            for field in ("topics", "forgotten_topics_data") if api == "Fetch"}
+
     def send(self, api, version, case, request):
+        request = self.with_ids(api, request)
         print(f"{api} {version} ({case}) {ascii(request):.900}", file=self.trace)
         return Exchange(self.servers, api, version, case, request)
 

@@ -112,11 +112,12 @@ class Records(Sequence):
                            topics=self.positions(some_of(self.all_places()))).session_id
         for epoch in (1, 2):
             case, odd = self.case("sessions", {"unknown session": {"session_id": 1 << 30},
-                                               "wrong session epoch": {"session_epoch": 9}})
+                                               "wrong session epoch": {"session_epoch": 9},
+                                               "other naming": {"version": 13 - (version > 12)}})
             places = some_of(self.all_places(), 0)
-            self.ask("Fetch", case, **{"session_id": session, "session_epoch": epoch, **odd},
-                     version=version, topics=self.positions(places[:2]),
-                     forgotten_topics_data=topics_of(places[2:]))
+            self.ask("Fetch", case, topics=self.positions(places[:2]), **{
+                "session_id": session, "session_epoch": epoch, "version": version, **odd},
+                forgotten_topics_data=topics_of(places[2:]))
             self.produce()
         self.ask("Fetch", version=version, session_id=session)
 

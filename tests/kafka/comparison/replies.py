@@ -32,7 +32,7 @@ def by_key(items):
         key = str(next((item[k] for k in KEYS if item.get(k) is not None), ""))
         key += f"/{item['resource_type']}" if "resource_type" in item else ""
         key += "".join(f"/{item[k]}" for k in OF_ACLS if k in item and "port" not in item)
-        if key in found and item.keys() == {"name", "partitions"}:
+        if key in found and item.keys() - {"name", "topic_id"} == {"partitions"}:
             found[key] = item | {"partitions": found[key]["partitions"] + item["partitions"]}
             continue
         found[key + "+" * seen[key]] = item
