@@ -136,6 +136,8 @@ class Transactions(Sequence):
 
     def common(self, server, reply, p):
         def change(name, value, place):
+            if isinstance(value, dict) and "name" not in value and "topic_id" in value:
+                return value | {"name": names[server.common_value("topic_id", value.topic_id, ())]}
             if name in OFFSETS and server is self.pair.kafka:
                 return value - bisect.bisect_left(self.markers.get(place, ()), value)
             if name == "producer_epoch" and value > 0:
@@ -145,6 +147,7 @@ class Transactions(Sequence):
                     {"batch_index": r.key.hex(), **r._asdict()} for r in consumed(value)]}
             return server.common_value(name, value, place)
 
+        names = {alias: name for name, (alias, _) in self.pair.topics.items()}
         return mapped(change, reply)
 
     def exchange(self, api, case, p=None, /, version=None, **request):
