@@ -215,7 +215,7 @@ void rpc_batch_end(void) {
         batch.first = conn->batch_next;
         mutex_lock(&conn->mu);
         conn->is_in_batch = false;
-        conn_flush(conn);
+        conn_flush_batch(conn);
         mutex_unlock(&conn->mu);
         conn_unref(conn);
     }

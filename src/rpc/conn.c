@@ -23,7 +23,8 @@ enum {
     /* See show_life. Clients send a PING after 1 s of silence, and servers after 10 s. */
     SERVER_LIFE_MS = 400,
     CLIENT_LIFE_MS = 3000,
-    BULK_BYTES = 512
+    BULK_BYTES = 512,
+    HAND_OVER_BYTES = 64 << 10 /* see conn_flush_batch */
 };
 
 /* ---- Creation and end */
@@ -100,6 +101,7 @@ void conn_fail(struct rpc_conn *conn, replog_status status, const char *text) {
 void conn_reap(struct rpc_conn *conn) {
     /* All users of the stream check `state` with the lock held: from here on, no thread uses it. */
     mutex_lock(&conn->mu);
+    while (conn->writes_unlocked) cond_wait(&conn->idle, &conn->mu);
     struct byte_stream *stream = conn->stream;
     conn->stream = NULL;
     mutex_unlock(&conn->mu);
@@ -301,12 +303,27 @@ static void set_blocked(struct rpc_conn *conn) {
     conn_due(conn, conn->blocked_since_ms + TX_TIMEOUT_MS);
 }
 
+/* While a thread is delivering, no other one uses the stream or a channel's send buffer. So others
+ * can queue messages during the write of output that was handed over. */
+static ssize_t write_some(struct rpc_conn *conn) {
+    struct byte_stream *stream = conn->stream;
+    const struct send_buffer *tx = &conn->sending;
+    bool unlocks = conn->writes_unlocked = conn->is_handed_over && conn->delivering;
+    if (unlocks) mutex_unlock(&conn->mu);
+    ssize_t n = stream->ops->writev(stream, tx->iov, tx->n_iov);
+    if (!unlocks) return n;
+    mutex_lock(&conn->mu);
+    conn->writes_unlocked = false;
+    if (conn->state == CONN_DEAD) cond_broadcast(&conn->idle);
+    return n;
+}
+
 /* Writes the send buffer. Returns false if the stream does not accept all of it now. */
 static bool write_out(struct rpc_conn *conn) {
-    struct byte_stream *stream = conn->stream;
     struct send_buffer *tx = &conn->sending;
     while (tx->n_iov > 0) {
-        ssize_t n = stream->ops->writev(stream, tx->iov, tx->n_iov);
+        ssize_t n = write_some(conn);
+        if (conn->state != CONN_OPEN) return true;
         if (n == STREAM_AGAIN) {
             set_blocked(conn);
             send_buffer_shrink(tx);
@@ -366,6 +383,7 @@ static void write_output(struct rpc_conn *conn) {
         if (conn->write_waits && conn->state == CONN_OPEN)
             conn->stream->ops->wait(conn->stream, STREAM_WRITABLE);
     }
+    if (!conn->queued_bytes && !conn->sending.n_iov) conn->is_handed_over = false;
     bool has_unsent = conn->queued_bytes || conn->sending.n_iov || atomic_load(&conn->unsent_bytes);
     if (has_unsent && conn->server && conn->state == CONN_OPEN)
         server_count_unsent(conn->server, conn);
@@ -434,6 +452,19 @@ void conn_flush(struct rpc_conn *conn) {
     write_output(conn);
     /* If the connection waits to write, on_ready also delivers the remaining work. */
     if (has_work(conn) && !conn->write_waits) conn_schedule(conn);
+}
+
+/* Large output of a channel is left to a thread that polls, so that the caller neither encrypts nor
+ * copies it. Small output is written at once, for its latency. */
+void conn_flush_batch(struct rpc_conn *conn) {
+    if (!conn->channel || conn->queued_bytes < HAND_OVER_BYTES || conn->state != CONN_OPEN) {
+        conn_flush(conn);
+        return;
+    }
+    conn->is_handed_over = true;
+    if (conn->delivering || conn->write_waits) return;
+    conn->write_waits = true;
+    conn->stream->ops->wait(conn->stream, STREAM_WRITABLE);
 }
 
 /* ---- Connecting */

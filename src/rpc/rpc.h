@@ -136,8 +136,9 @@ void rpc_limit_queue(struct rpc_call *call, size_t limit_bytes);
 void rpc_allow_silence(struct rpc_call *call, uint32_t silence_ms);
 
 /* Begins a batch: messages and trailers of this thread are only queued. rpc_batch_end then writes
- * once to each connection. For threads that answer many calls in a row. Batches cannot be nested,
- * and the code between the two calls must not block. */
+ * once to each connection, or leaves the large output of a channel to another thread. For threads
+ * that answer many calls in a row. Batches cannot be nested, and the code between the two calls
+ * must not block. */
 void rpc_batch_begin(void);
 void rpc_batch_end(void);
 

@@ -111,7 +111,7 @@ struct rpc_frames {
 struct rpc_conn {
     _Atomic uint32_t refs;
     struct mutex mu;
-    struct cond idle;            /* `delivering` became false in a dead connection */
+    struct cond idle;            /* a delivery or a write has ended in a dead connection */
     struct rpc_server *server;   /* the server that accepted the connection; else NULL */
     struct rpc_channel *channel; /* the channel that dialled the connection; else NULL */
     struct rpc_conn_limits limits;
@@ -131,6 +131,8 @@ struct rpc_conn {
     size_t queued_bytes;      /* in the send queues of its calls */
     struct send_buffer sending;
     bool write_waits;          /* no writes until `ready` reports STREAM_WRITABLE */
+    bool is_handed_over;       /* by conn_flush_batch, until all output is written */
+    bool writes_unlocked;      /* the delivering thread is writing it, without the lock */
     uint64_t written_ns;       /* time of the last write */
     uint64_t blocked_since_ms; /* time at which the stream stopped accepting bytes; UINT64_MAX: it
                                   accepts them */
@@ -209,6 +211,8 @@ void conn_run(struct rpc_conn *conn);
 /* Writes the output, for functions of rpc.h. Does not deliver messages: another thread does.
  * Locked. */
 void conn_flush(struct rpc_conn *conn);
+/* Does the same at the end of a batch. Locked. */
+void conn_flush_batch(struct rpc_conn *conn);
 /* Schedules a call of conn_run on the thread of loop.c. Locked. */
 void conn_schedule(struct rpc_conn *conn);
 /* Checks all timers of the connection. */

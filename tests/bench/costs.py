@@ -16,6 +16,7 @@ BYTES = tuple(f"bytes of a record {place}" for place in ("to a follower", "store
 BATCHES = "--batch", 100, "--inflight", 16
 THREADS = ("rpc poll", "kafka", "read bulk", "rpc loop", "node", "wal", "apply", "runs seal",
            "rocksdb:high", "rocksdb:low")
+TURNS = "turns"  # any thread runs them, but only one at a time
 
 
 def compression(o: argparse.Namespace) -> Figures:
@@ -69,8 +70,11 @@ def threads(o: argparse.Namespace) -> Figures:
             if load is not fetch:
                 s.begin()
                 s.members.rest()
-            pid = s.members.nodes[s.members.wait_whole()].pid
+            pid = s.members.nodes[leader := s.members.wait_whole()].pid
+            turns_s = s.members.metrics(leader)["turn_seconds_total"]
             before, n = worked_ns(pid), load(s)
+            turns_s = s.members.metrics(leader)["turn_seconds_total"] - turns_s
+            yield Figure("threads", row, turns_s * 1e6 / n, " µs", TURNS, least=0)
             s.members.checkpoint()
             spent_ns = worked_ns(pid) - before
             for name in THREADS:

@@ -17,6 +17,7 @@ struct replica_stats {
     /* Appends that this member has committed as leader: from the turn of the run loop that takes
      * the request to the turn that replies. */
     struct stats_histogram append;
+    _Atomic uint64_t turn_ns; /* for which turns have held the lock of the run loop */
     /* The file system of the log, and the limit for space_low, when the writer checked last. All
      * are unknown while disk_total_bytes is 0. */
     _Atomic uint64_t disk_free_bytes, disk_reserve_bytes, disk_total_bytes;
