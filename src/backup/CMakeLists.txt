@@ -1,1 +1,1 @@
-replog_module(backup replog_state)
+replog_module(backup replog_runs)

@@ -10,18 +10,20 @@
 #include "base/parsers/time_text.h"
 #include "wal/offline/hidden_log.h"
 #include "record/levels.h"
+#include "runs/files.h"
+#include "runs/runs.h"
 #include "state/tables/ages.h"
 #include "state/entries/archived.h"
 #include "state/entries/history.h"
 #include "state/entries/rights_store.h"
 
-enum { PIECE_BYTES = 1 << 20, PATH_BYTES = 4096 };
+enum { PIECE_BYTES = 1 << 20, PATH_BYTES = 4096, RUN_BUFFER_BYTES = 8 << 20 };
 
 struct restorer {
     struct restore *r;
     struct backup_reader *reader;
     struct wal *wal;
-    struct store *store; /* NULL before the first entry */
+    struct store *index, *store; /* NULL before the first entry */
     bool is_store_whole;
     struct buffer blocks; /* to be appended */
     struct store_op *ops;
@@ -145,12 +147,29 @@ static replog_status add_block(struct restorer *x, const struct backup_item *ite
 
 /* ---- Store */
 
-static replog_status add_entries(struct restorer *x, struct slice bytes, replog_error *err) {
+static void ignore(void *user) {
+    (void)user;
+}
+
+/* Nobody calls runs_seal, so each write that finds both buffers full seals one. */
+static replog_status open_store(struct restorer *x, replog_error *err) {
     const struct restore *r = x->r;
+    replog_status status = r->disk->make_dir(r->disk->ctx, x->store_dir, err);
+    if (status == REPLOG_OK) status = r->open_store(r->ctx, x->store_dir, &x->index, err);
+    const struct runs_options options = {.index = x->index,
+                                         .wal = x->wal,
+                                         .level = backup_reader_summary(x->reader)->level,
+                                         .disk = r->disk,
+                                         .dir = x->store_dir,
+                                         .buffer_bytes = RUN_BUFFER_BYTES,
+                                         .wake = ignore};
+    return status ? status : runs_open(&options, &x->store, err);
+}
+
+static replog_status add_entries(struct restorer *x, struct slice bytes, replog_error *err) {
     struct store_op op;
     struct seed_sum ignored = {0};
-    replog_status status = REPLOG_OK;
-    if (!x->store) status = r->open_store(r->ctx, x->store_dir, &x->store, err);
+    replog_status status = x->store ? REPLOG_OK : open_store(x, err);
     if (status != REPLOG_OK) return status;
     x->n_ops = 0;
     while (seed_next_entry(&bytes, &op, &ignored)) {
@@ -267,6 +286,8 @@ static void remove_remains(const struct restorer *x) {
     replog_error ignored;
     const struct disk *disk = x->r->disk;
     hidden_log_remove_files(disk, x->log_dir);
+    const struct run_dir runs = run_dir_of(disk, x->store_dir);
+    hidden_log_remove_files(disk, runs.path);
     hidden_log_remove_files(disk, x->store_dir);
     (void)disk->unlink(disk->ctx, x->marker, &ignored);
     (void)disk->sync_dir(disk->ctx, x->r->dir, &ignored);
@@ -286,8 +307,11 @@ static replog_status make_dirs(struct restorer *x, replog_error *err) {
         disk->close(file);
         remove_remains(x);
     }
-    if (status == REPLOG_OK) status = hidden_log_check_dir(disk, x->log_dir, err);
-    if (status == REPLOG_OK) status = hidden_log_check_dir(disk, x->store_dir, err);
+    if (status == REPLOG_OK) status = hidden_log_check_dir(disk, x->log_dir, "", err);
+    /* A failed restore leaves its directories. */
+    const struct run_dir runs = run_dir_of(disk, x->store_dir);
+    if (status == REPLOG_OK) status = hidden_log_check_dir(disk, x->store_dir, RUNS_DIR, err);
+    if (status == REPLOG_OK) status = hidden_log_check_dir(disk, runs.path, "", err);
     if (status == REPLOG_OK) status = disk->open(disk->ctx, x->marker, DISK_CREATE, &file, err);
     if (status != REPLOG_OK) return status;
     disk->close(file);
@@ -306,8 +330,9 @@ static replog_status finish(struct restorer *x, replog_error *err) {
 }
 
 static void close_store(struct restorer *x) {
-    if (x->store) x->r->close_store(x->r->ctx, x->store);
-    x->store = NULL;
+    store_close(x->store);
+    if (x->index) x->r->close_store(x->r->ctx, x->index);
+    x->store = x->index = NULL;
 }
 
 replog_status restore_run(struct restore *r, replog_error *err) {

@@ -17,6 +17,7 @@
 struct runs_options {
     struct store *index; /* borrowed */
     struct wal *wal;     /* below LEVEL_RUNS, all blocks go to the index */
+    uint32_t level;      /* counts instead, if the WAL has a lower one, as during a restore */
     const struct disk *disk;
     const char *dir; /* of the index; the files are in its subdirectory RUNS_DIR */
     struct logger *log;

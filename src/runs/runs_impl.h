@@ -108,6 +108,9 @@ struct runs {
 static inline struct runs *runs_of(const struct store *s) {
     return (struct runs *)s;
 }
+static inline bool runs_have_level(const struct runs *r, uint32_t level) {
+    return r->options.level >= level || wal_level(r->options.wal) >= level;
+}
 static inline bool runs_are_used(const struct runs_header *header) {
     return header->plain_seq != UINT64_MAX;
 }

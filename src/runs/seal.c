@@ -149,7 +149,7 @@ static replog_status seal(struct runs *r, bool may_pause, replog_error *err) {
                            .writer = {.dir = &r->dir,
                                       .number = r->header.last_file + 1,
                                       .demand = &r->recent.demand},
-                           .has_outlines = wal_level(r->options.wal) >= LEVEL_OUTLINES,
+                           .has_outlines = runs_have_level(r, LEVEL_OUTLINES),
                            .began_ms = clock_mono_ms(),
                            .is_paused = true}; /* earlier appends have not raced with it */
     mutex_unlock(&r->lock);

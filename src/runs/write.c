@@ -44,7 +44,7 @@ static bool is_deferred(const struct write *w, const struct store_op *op) {
 
 static bool may_begin_runs(struct runs *r) {
     replog_error err;
-    if (wal_level(r->options.wal) < LEVEL_RUNS || clock_mono_ms() < r->prepare_ms) return false;
+    if (!runs_have_level(r, LEVEL_RUNS) || clock_mono_ms() < r->prepare_ms) return false;
     replog_status status = run_dir_prepare(&r->dir, &err);
     if (status == REPLOG_OK) return true;
     r->prepare_ms =

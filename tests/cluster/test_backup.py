@@ -12,6 +12,7 @@ import subprocess
 import threading
 import time
 
+from damage import run_files
 from harness import Appender, Cluster, becomes, check, checkpoint_of, equal, sound, spawn, wait
 from operations import LEVEL, restored
 from small_disks import fill, small_cluster
@@ -112,6 +113,24 @@ def test_a_backup_of_a_truncated_log_has_the_store(t):
     r, got = restored(t, path, "late")
     equal(r.cli("get", "k3").ok().json[0]["value"], "v3", "a key whose record was truncated")
     equal(user_records(r, got["last_seq"]), user_records(c), "the records")
+
+
+def test_a_restore_puts_the_history_into_runs(t):
+    c = t.cluster(1)
+    c.cli("log", "create", "a", "--no-kv").ok()
+    values = [random.randbytes(10_000).hex() for _ in range(1000)]
+    c.cli("--log", "a", "append", "--file", "-", "--batch", 5, stdin="\n".join(values).encode()).ok()
+    checkpoint_of(c, c.status()["last_seq"])
+    c.cli("truncate", "--upto", c.status()["last_seq"]).ok()
+    c.cli("backup", path := f"{t.dir}/backup").ok()
+    pathlib.Path(cut := f"{t.dir}/cut").write_bytes(pathlib.Path(path).read_bytes()[:-1_000_000])
+    node = t.node(1, "new")
+    t.run(t.replog, "restore", cut, "--dir", node.dir, "--id", 1).fails("cut off")
+    equal(run_files(node), [], "the files after a failed restore")
+    r, _ = restored(t, path, "new")
+    check(sum(p.stat().st_size for p in run_files(r[1])) > 19_000_000, "the runs lack records")
+    equal([record["value"] for record in r.read("--log", "a") if "value" in record], values,
+          "the restored values")
 
 
 def test_a_restore_keeps_the_feature_level(t):

@@ -4,6 +4,7 @@
 
 #include "base/check.h"
 #include "base/error.h"
+#include "runs/runs.h"
 #include "server/kafka/groups/group_store.h"
 #include "server/kafka/groups/tables.h"
 #include "sim_watch_impl.h"
@@ -156,9 +157,13 @@ static void check_log(struct sim *sim, const struct restore *r, const struct wal
                  r->to_seq, tail.seq);
 }
 
+static void ignore(void *user) {
+    (void)user;
+}
+
 replog_status sim_restore(struct sim *sim, struct sim_restore *s) {
     struct disk_mem *mem = disk_mem_new(0);
-    struct store *store = NULL;
+    struct store *index = NULL, *store = NULL;
     struct wal *wal = NULL;
     struct restore r = {.disk = disk_mem_table(mem),
                         .dir = "r",
@@ -169,20 +174,29 @@ replog_status sim_restore(struct sim *sim, struct sim_restore *s) {
                         .to_us = s->to_us,
                         .open_store = open_store,
                         .close_store = close_store,
-                        .ctx = &store};
+                        .ctx = &index};
     struct wal_options options = {.disk = r.disk, .dir = "r/wal", .member_id = MEMBER};
     replog_status status = s->run(&r, &s->error);
     s->last_seq = r.last.seq;
     if (status == REPLOG_OK && wal_open(&options, &wal, &s->error))
         sim_fail(sim, "[restore] a restored log cannot be opened: %s", s->error.text);
+    const struct runs_options runs = {.index = index,
+                                      .wal = wal,
+                                      .disk = r.disk,
+                                      .dir = "r/store",
+                                      .buffer_bytes = 64 << 10,
+                                      .wake = ignore};
+    if (wal && index && runs_open(&runs, &store, &s->error))
+        sim_fail(sim, "[restore] a restored store cannot be opened: %s", s->error.text);
     if (wal) check_log(sim, &r, wal);
     if (wal && store) check_store(sim, wal, store);
     if (wal && store) check_groups(sim, store);
     if (wal && store) check_epochs(sim, wal, store);
     if (wal && store && s->inspect) s->inspect(sim, store, r.last.seq);
     sim_counters(sim)->restores++;
-    wal_close(wal);
     store_close(store);
+    store_close(index);
+    wal_close(wal);
     disk_mem_free(mem);
     return status;
 }

@@ -22,19 +22,22 @@ static replog_status list_dir(const struct disk *disk, const char *dir, struct b
     return status;
 }
 
-replog_status hidden_log_check_dir(const struct disk *disk, const char *dir, replog_error *err) {
+replog_status hidden_log_check_dir(const struct disk *disk, const char *dir, const char *except,
+                                   replog_error *err) {
     struct buffer names;
     replog_error why;
     replog_status status = list_dir(disk, dir, &names, &why);
+    size_t at =
+        names.size_bytes && strcmp((const char *)names.data, except) == 0 ? strlen(except) + 1 : 0;
     if (status == REPLOG_NOT_FOUND)
         status = REPLOG_OK;
     else if (status)
         error_set(err, status, "%s", why.text);
-    else if (names.size_bytes)
+    else if (names.size_bytes > at)
         status = error_set(err, REPLOG_FAILED_PRECONDITION,
                            "%s is not empty, it contains %s: put it aside, or choose another "
                            "directory",
-                           dir, (const char *)names.data);
+                           dir, (const char *)names.data + at);
     buffer_free(&names);
     return status;
 }

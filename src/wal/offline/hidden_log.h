@@ -6,8 +6,9 @@
 
 #include "wal/wal.h"
 
-/* Returns FAILED_PRECONDITION, and names a file, if `dir` exists and is not empty. */
-replog_status hidden_log_check_dir(const struct disk *disk, const char *dir, replog_error *err);
+/* Returns FAILED_PRECONDITION, and names a file, if `dir` has any other than `except`. */
+replog_status hidden_log_check_dir(const struct disk *disk, const char *dir, const char *except,
+                                   replog_error *err);
 /* Creates an empty log that begins after `base`. Append blocks to it, and then reveal it or remove
  * its files. */
 replog_status hidden_log_create(const struct wal_options *options, struct wal_pos base,

@@ -151,7 +151,7 @@ static bool has_named_logs(const struct copy *c) {
 replog_status wal_salvage(struct wal_salvage *s, replog_error *err) {
     struct copy c = {.s = s};
     struct disk_lock *lock = NULL;
-    replog_status status = hidden_log_check_dir(s->disk, s->new_dir, err);
+    replog_status status = hidden_log_check_dir(s->disk, s->new_dir, "", err);
     /* Locking creates a file, so this first checks that the directory has a log. The log is opened
      * again after locking, because it may have changed before. */
     if (!status) status = salvage_reader_open(s->disk, s->dir, &c.source, err);
