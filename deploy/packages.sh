@@ -23,7 +23,7 @@ build=(build-essential cmake ninja-build pkg-config python3
     libnng-dev libnghttp2-dev libprotobuf-c-dev protobuf-c-compiler protobuf-compiler
     librocksdb-dev libxxhash-dev libmicrohttpd-dev zlib1g-dev libssl-dev
     libjansson-dev libcurl4-openssl-dev libexpat1-dev liblz4-dev libzstd-dev libsnappy-dev
-    libisal-dev libre2-dev librdkafka-dev)
+    libisal-dev libre2-dev librdkafka-dev libyajl-dev)
 unit_tests=(libcmocka-dev python3-grpcio python3-protobuf)
 short_tests=(python3-pytest python3-pytest-forked python3-pytest-timeout python3-pytest-xdist
     procps util-linux iproute2 strace binutils openssl kcat python3-kafka python3-confluent-kafka)
@@ -110,6 +110,7 @@ is_usable() {
     libssl-dev) has_header openssl/ssl.h ;;
     libnghttp2-dev | libprotobuf-c-dev | libxxhash-dev | libmicrohttpd-dev) has_library "${1%-dev}" ;;
     libjansson-dev) has_library jansson ;;
+    libyajl-dev) has_library yajl ;;
     libcurl4-openssl-dev) has_library libcurl ;;
     liblz4-dev | libzstd-dev | libisal-dev) has_library "${1%-dev}" ;;
     libsnappy-dev) has_header snappy-c.h ;;

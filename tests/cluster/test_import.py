@@ -276,7 +276,8 @@ def test_ignored_json_fields_are_checked_but_need_no_memory(t: Test) -> None:
     c = t.cluster(1)
     begin = b'{"key":"k","value":"v","other":'
     for rest in (b"[1,]}", b"[1}}", b'{"a" 1}}', b"{1:2}}", b"tru}", b"1x}", b"1,}", b"1} 2", b"",
-                 b'"\xff"}', b'1,"key":"l"}', b"[" * 100000):
+                 b'"\xff"}', b'1,"key":"l"}', b"[" * 100000, b'1} "', rb'"\ud83d"}',
+                 rb'"\ude00"}', rb'"\ud83d\u0041"}', rb'"\ud83d\\ude00"}', b'"\t"}'):
         load(c, begin + rest, *JSON).fails("INVALID_ARGUMENT", "line 1")
     process = start(c, "--json", *JSON, stdout=subprocess.PIPE)
 

@@ -50,7 +50,7 @@ replog_fuzz(pattern replog_patterns replog_record)
 replog_fuzz(selection replog_selection replog_patterns replog_record)
 replog_fuzz(login replog_access)
 replog_fuzz(properties replog_properties)
-replog_fuzz(append_file replog_client PkgConfig::JANSSON OpenSSL::Crypto SOURCES
+replog_fuzz(append_file replog_client PkgConfig::YAJL OpenSSL::Crypto SOURCES
   ${CMAKE_SOURCE_DIR}/client/cli/import/append_file.c ${CMAKE_SOURCE_DIR}/client/cli/import/append_json.c
   ${CMAKE_SOURCE_DIR}/client/cli/import/append_doubts.c
   ${CMAKE_SOURCE_DIR}/client/cli/import/append_frames.c

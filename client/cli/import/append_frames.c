@@ -43,6 +43,15 @@ static enum frame_step step_between_records(struct frames *s, uint8_t byte) {
     return is_next ? FRAME_NEXT_ITEM : FRAME_TEXT;
 }
 
+size_t frames_pass_string(struct frames *s, const uint8_t *bytes, size_t at, size_t end) {
+    for (; at < end && !s->is_escaped && bytes[at] != '"' && bytes[at] != '\n'; at++) {
+        if (bytes[at] != '\\') continue;
+        s->is_escaped = at + 1 == end || bytes[at + 1] == '\n';
+        at += !s->is_escaped;
+    }
+    return at;
+}
+
 enum frame_step frames_step(struct frames *s, uint8_t byte) {
     if (byte == '\n') {
         end_line(s);

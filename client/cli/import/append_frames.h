@@ -27,6 +27,9 @@ enum frame_step {
 
 /* Returns the role of the next byte of the input. */
 enum frame_step frames_step(struct frames *s, uint8_t byte);
+/* Does the steps for the bytes from `at` to before `end`, as long as they lie within the present
+ * string. Returns the place of the next one. */
+size_t frames_pass_string(struct frames *s, const uint8_t *bytes, size_t at, size_t end);
 bool frames_in_array(const struct frames *s);
 
 #endif

@@ -35,16 +35,15 @@ struct parser {
     bool is_topic; /* it is a record for a topic */
     bool is_from_kcat;
     struct value exact[N_FIELDS], other_case[N_FIELDS];
-    json_t *near_miss[N_FIELDS]; /* the first unknown name that resembles the field */
-    json_t *delete_mark;         /* the first unknown name with which other tools delete */
+    struct value near_miss[N_FIELDS]; /* the first unknown name that resembles the field */
+    struct value delete_mark;         /* the first unknown name with which other tools delete */
     replog_error *err;
 };
 
 #define REFUSE(p, ...) error_set((p)->err, REPLOG_INVALID_ARGUMENT, __VA_ARGS__)
 
-static bool equals_in_any_case(const json_t *string, const char *text) {
-    return json_string_length(string) == strlen(text) &&
-           strcasecmp(json_string_value(string), text) == 0;
+static bool equals_in_any_case(const struct value *v, const char *text) {
+    return value_string(v).size_bytes == strlen(text) && strcasecmp(value_chars(v), text) == 0;
 }
 
 static bool is_known(const struct parser *p, enum field f) {
@@ -57,30 +56,29 @@ static replog_status keep_field(void *user, const struct value *name, const stru
     enum field f = field_named(value_string(name));
     if (!is_known(p, f)) {
         f = value_is_set(v) ? field_resembling(value_string(name)) : N_FIELDS;
-        if (f < N_FIELDS && !p->near_miss[f]) p->near_miss[f] = json_incref(name->json);
-        if (!p->delete_mark && value_is_set(v) &&
-            field_marks_delete(value_string(name),
-                               json_is_string(v->json) ? value_string(v) : v->text))
-            p->delete_mark = json_incref(name->json);
+        if (f < N_FIELDS && !p->near_miss[f].kind) p->near_miss[f] = value_keep(name);
+        if (!p->delete_mark.kind && value_is_set(v) &&
+            field_marks_delete(value_string(name), v->string ? value_string(v) : v->text))
+            p->delete_mark = value_keep(name);
         return REPLOG_OK;
     }
-    const char *text = json_string_value(name->json);
+    const char *text = value_chars(name);
     bool is_exact = strcmp(text, field_names[f]) == 0;
     /* Only replog itself writes a scan. */
     if (!is_exact && !p->is_item && (f == SEQ || f == AS_OF_SEQ)) return REPLOG_OK;
     struct value *place = is_exact ? &p->exact[f] : &p->other_case[f];
-    if (place->json)
+    if (place->kind)
         return error_set(p->err, REPLOG_INVALID_ARGUMENT, "duplicate field \"%s\"", text);
-    *place = (struct value){json_incref(v->json), v->text};
+    *place = value_keep(v);
     return REPLOG_OK;
 }
 
 static void free_fields(struct parser *p) {
-    json_decref(p->delete_mark);
+    blob_unref(p->delete_mark.string);
     for (enum field f = 0; f < N_FIELDS; f++) {
-        json_decref(p->exact[f].json);
-        json_decref(p->other_case[f].json);
-        json_decref(p->near_miss[f]);
+        blob_unref(p->exact[f].string);
+        blob_unref(p->other_case[f].string);
+        blob_unref(p->near_miss[f].string);
     }
 }
 
@@ -88,12 +86,12 @@ static void free_fields(struct parser *p) {
 
 /* Returns the value of a field. Prefers the name in lower case. */
 static const struct value *find(const struct parser *p, enum field f) {
-    return p->exact[f].json ? &p->exact[f] : &p->other_case[f];
+    return p->exact[f].kind ? &p->exact[f] : &p->other_case[f];
 }
 
-/* Returns NULL if the field is absent. */
-static const json_t *get(const struct parser *p, enum field f) {
-    return find(p, f)->json;
+/* Returns true if the field is present, also as null. */
+static bool is_given(const struct parser *p, enum field f) {
+    return find(p, f)->kind != IS_ABSENT;
 }
 
 /* Returns true if the field is present, and not null. */
@@ -126,7 +124,7 @@ static replog_status get_bytes(const struct parser *p, enum field f, struct buff
     const struct value *fields =
         value_is_set(&p->exact[f]) || value_is_set(&p->exact[f + 1]) ? p->exact : p->other_case;
     bool is_plain = value_is_set(&fields[f]), is_coded = value_is_set(&fields[f + 1]);
-    if (get(p, f) && !is_plain && !is_coded)
+    if (is_given(p, f) && !is_plain && !is_coded)
         return must_be(p, f,
                        f == VALUE ? "a string, not null: write \"\", or \"op\":\"DELETE\""
                                   : "a string, not null: write \"\" for none");
@@ -145,15 +143,14 @@ static bool has_key(const struct parser *p) {
 
 /* Returns the field with the value of a record. kcat calls it "payload". */
 static enum field value_field(const struct parser *p) {
-    return get(p, PAYLOAD) && !get(p, VALUE) && !get(p, VALUE_B64) ? PAYLOAD : VALUE;
+    return is_given(p, PAYLOAD) && !is_given(p, VALUE) && !is_given(p, VALUE_B64) ? PAYLOAD : VALUE;
 }
 
 /* Writes the field "log". Writes "" for the log of the defaults. */
 static replog_status get_log(const struct parser *p, const struct append_defaults *defaults,
                              char log[REPLOG_MAX_NAME_BYTES + 1]) {
-    const char *name = json_string_value(get(p, LOG));
-    if (!name ||
-        !name_is_valid((struct slice){(const uint8_t *)name, json_string_length(get(p, LOG))}))
+    const char *name = value_chars(find(p, LOG));
+    if (!name || !name_is_valid(value_string(find(p, LOG))))
         return must_be(p, LOG, "the name of a log: " NAME_RULES);
     bool is_default = defaults->log && strcmp(name, defaults->log) == 0;
     (void)snprintf(log, REPLOG_MAX_NAME_BYTES + 1, "%s", is_default ? "" : name);
@@ -182,7 +179,7 @@ static replog_status add_header(struct append_line *line, bool is_null, replog_e
 }
 
 static replog_status get_header(const struct parser *p, struct append_line *line) {
-    bool is_null = get(p, VALUE) && !has(p, VALUE) && !has(p, VALUE_B64);
+    bool is_null = is_given(p, VALUE) && !has(p, VALUE) && !has(p, VALUE_B64);
     bool is_entry = has(p, KEY) && !has(p, NAME) && !has(p, NAME_B64); /* from jq's to_entries */
     replog_status status = get_bytes(p, is_entry ? KEY : NAME, &line->key, p->err);
     if (!status && !is_null) status = get_bytes(p, VALUE, &line->value, p->err);
@@ -207,21 +204,20 @@ static replog_status take_half_of_pair(void *user, const struct value *name,
     struct items *items = user;
     if (items->n_in_pair++) return take_header_value(items, name, v);
     value_to_bytes(v, &items->line->key);
-    return json_is_string(v->json) ? REPLOG_OK : no_header(items);
+    return v->string ? REPLOG_OK : no_header(items);
 }
 
 static replog_status take_header(void *user, const struct value *name, const struct value *v) {
     struct items *items = user;
     int first = value_first_byte(v->text);
-    if (!items->n++) items->is_flat = items->defaults->is_topic && !name->json && first == '"';
+    if (!items->n++) items->is_flat = items->defaults->is_topic && !name->kind && first == '"';
     if (items->is_flat) {
         items->n_in_pair %= 2;
         items->has_equals |= !items->n_in_pair && memchr(v->text.data, '=', v->text.size_bytes);
         return take_half_of_pair(items, name, v);
     }
-    if (name->json) {
-        items->n_like_item +=
-            equals_in_any_case(name->json, "name") || equals_in_any_case(name->json, "value");
+    if (name->kind) {
+        items->n_like_item += equals_in_any_case(name, "name") || equals_in_any_case(name, "value");
         value_to_bytes(name, &items->line->key);
         return first == '[' ? value_each(v->text, take_header_value, items, &items->cause)
                             : take_header_value(items, name, v);
@@ -303,10 +299,10 @@ static replog_status get_items(const struct parser *p, enum field f,
 /* Parses a string like the value of --time, --ttl, --delay or --at. `f` is the field in ms. */
 static replog_status parse_ms(const struct value *v, enum field f, uint64_t now_us, int64_t *ms,
                               replog_error *err) {
-    const char *text = json_string_value(v->json);
+    const char *text = value_chars(v);
     uint64_t n = 0;
     enum time_doubt doubt;
-    if (!text || strlen(text) != json_string_length(v->json) ||
+    if (!text || strlen(text) != value_string(v).size_bytes ||
         !text[strspn(text, "0123456789. \t\r\n")])
         return error_set(err, REPLOG_INVALID_ARGUMENT, "it has no unit, or is too large");
     if (f == TTL_MS || f == DELAY_MS) {
@@ -329,7 +325,7 @@ static replog_status parse_ms(const struct value *v, enum field f, uint64_t now_
 static replog_status get_ms(const struct parser *p, enum field f, uint64_t now_us, int64_t *ms) {
     const int64_t ten_digits = 1000000000;
     replog_error cause;
-    if (json_is_string(get(p, f)) && !value_to_integer(find(p, f), ROUND_NEVER, ms))
+    if (find(p, f)->string && !value_to_integer(find(p, f), ROUND_NEVER, ms))
         return parse_ms(find(p, f), f, now_us, ms, &cause)
                    ? error_set(p->err, cause.status, "\"%s\" needs another value: %s",
                                field_names[f], cause.text)
@@ -407,8 +403,8 @@ static replog_status get_scalars(const struct parser *p, const struct append_def
     for (enum field f = EVENT_TIME_MS; f <= NULL_VALUE; f++) {
         s->has[f] = has(p, f);
         if (!s->has[f]) continue;
-        s->value[f] = json_is_true(get(p, f));
-        if (f > AT_MS && !json_is_boolean(get(p, f))) return must_be(p, f, "true or false");
+        s->value[f] = find(p, f)->kind == IS_TRUE;
+        if (f > AT_MS && !value_is_boolean(find(p, f))) return must_be(p, f, "true or false");
         if (f <= AT_MS && get_ms(p, f, now_us, &s->value[f])) return REPLOG_INVALID_ARGUMENT;
     }
     if (get_kafka_time(p, s)) return REPLOG_INVALID_ARGUMENT;
@@ -428,7 +424,7 @@ static replog_status set_scalar(replog_extras *extras, enum field f, int64_t val
 
 /* Returns true for a line of `wal dump`. Its "log" is the origin of the record. */
 static bool is_dumped(const struct parser *p) {
-    return has(p, SEQ) && has(p, OP) && json_is_string(get(p, LOG));
+    return has(p, SEQ) && has(p, OP) && find(p, LOG)->string;
 }
 
 static replog_status get_extras(const struct parser *p, const struct append_defaults *defaults,
@@ -438,8 +434,7 @@ static replog_status get_extras(const struct parser *p, const struct append_defa
     struct scalars s = {0};
     replog_status status = has(p, LOG) ? get_log(p, defaults, line->log) : REPLOG_OK;
     if (!status && is_dumped(p) && defaults->log) {
-        (void)snprintf(line->dumped_log, sizeof line->dumped_log, "%s",
-                       json_string_value(get(p, LOG)));
+        (void)snprintf(line->dumped_log, sizeof line->dumped_log, "%s", value_chars(find(p, LOG)));
         line->log[0] = '\0';
     }
     if (!status) status = get_scalars(p, defaults, line, &s);
@@ -457,11 +452,10 @@ static replog_status get_extras(const struct parser *p, const struct append_defa
 /* ---- Records */
 
 /* Returns the operation that a value names, or 0. */
-static int op_of(const json_t *field) {
-    const uint8_t *name = (const uint8_t *)json_string_value(field);
+static int op_of(const struct value *field) {
     if (equals_in_any_case(field, "put")) return REPLOG_OP_PUT;
     if (equals_in_any_case(field, "delete")) return REPLOG_OP_DELETE;
-    return name ? append_op_named((struct slice){name, json_string_length(field)}) : 0;
+    return field->string ? append_op_named(value_string(field)) : 0;
 }
 
 static replog_status get_kind(const struct parser *p, enum append_line_kind *kind,
@@ -471,7 +465,7 @@ static replog_status get_kind(const struct parser *p, enum append_line_kind *kin
         if (!has_key(p) && has(p, AS_OF_SEQ)) *kind = APPEND_LINE_SCAN_END;
         return REPLOG_OK;
     }
-    int op = op_of(get(p, OP)), other = op_of(p->other_case[OP].json);
+    int op = op_of(find(p, OP)), other = op_of(&p->other_case[OP]);
     if (!op) return error_set(err, REPLOG_INVALID_ARGUMENT, "\"op\" must be \"PUT\" or \"DELETE\"");
     if (other && other != op)
         return error_set(err, REPLOG_INVALID_ARGUMENT,
@@ -490,17 +484,17 @@ static bool is_python_bytes(const struct value *v) {
 
 static replog_status check_mistakes(const struct parser *p, enum append_line_kind kind) {
     enum field value = value_field(p);
-    bool is_tombstone = p->is_topic && get(p, value) && !has(p, value) && !has(p, VALUE_B64);
-    if (p->delete_mark && kind != APPEND_LINE_DELETE && !is_tombstone && !is_dumped(p))
+    bool is_tombstone = p->is_topic && is_given(p, value) && !has(p, value) && !has(p, VALUE_B64);
+    if (p->delete_mark.kind && kind != APPEND_LINE_DELETE && !is_tombstone && !is_dumped(p))
         return REFUSE(
             p,
             "the field \"%s\" is unknown, and would delete nothing: write \"op\":\"DELETE\", or remove it",
-            json_string_value(p->delete_mark));
+            value_chars(&p->delete_mark));
     for (enum field f = 0; f < N_FIELDS; f++)
-        if (p->near_miss[f] && !has(p, f) && !is_dumped(p) &&
+        if (p->near_miss[f].kind && !has(p, f) && !is_dumped(p) &&
             !(has_key(p) && (f == KEY || f == KEY_B64)))
             return REFUSE(p, "the field \"%s\" is unknown: write \"%s\", or remove it",
-                          json_string_value(p->near_miss[f]), field_names[f]);
+                          value_chars(&p->near_miss[f]), field_names[f]);
     if (!is_exported(p) && (is_python_bytes(find(p, KEY)) || is_python_bytes(find(p, VALUE))))
         return REFUSE(
             p,
@@ -521,7 +515,7 @@ static replog_status get_kafka_pair(const struct parser *p, struct append_line *
     /* In the lines of replog, "" is no key. */
     if (has_key(p) && !line->key.size_bytes && f == PAYLOAD)
         replog_extras_set_empty_key(line->extras, true);
-    bool is_null = get(p, f) && !has(p, f) && !has(p, VALUE_B64);
+    bool is_null = is_given(p, f) && !has(p, f) && !has(p, VALUE_B64);
     if (is_null && !line->key.size_bytes) {
         replog_extras_set_null_value(line->extras, true);
     } else if (is_null && !has(p, OP)) {
@@ -536,25 +530,25 @@ static replog_status get_kafka_pair(const struct parser *p, struct append_line *
 
 static replog_status get_line(const struct parser *p, const struct append_defaults *defaults,
                               struct append_line *line, replog_error *err) {
-    const json_t *ends = has(p, ENDS_BATCH) ? get(p, ENDS_BATCH) : NULL;
-    if (ends && !json_is_boolean(ends))
+    const struct value *ends = find(p, ENDS_BATCH);
+    if (value_is_set(ends) && !value_is_boolean(ends))
         return error_set(err, REPLOG_INVALID_ARGUMENT, "\"ends_batch\" must be true or false");
-    line->has_ends_batch = ends != NULL;
-    line->ends_batch = json_is_true(ends);
+    line->has_ends_batch = value_is_set(ends);
+    line->ends_batch = ends->kind == IS_TRUE;
     replog_status status = get_kind(p, &line->kind, err);
     if (status) return status;
-    if (json_is_true(get(p, OMITS_TIMERS)))
+    if (find(p, OMITS_TIMERS)->kind == IS_TRUE)
         return REFUSE(
             p,
             "this export lacks the records for later of its log: export with 'read --json --timers', or remove \"omits_timers\"");
-    if (is_dumped(p) && equals_in_any_case(get(p, TIMER), "set"))
+    if (is_dumped(p) && equals_in_any_case(find(p, TIMER), "set"))
         return REFUSE(
             p,
             "this record for later may have fired, or was cancelled: remove the lines with \"timer\":\"set\", and append the waiting ones again");
     if (line->kind == APPEND_LINE_MARKER || line->kind == APPEND_LINE_SCAN_END)
         return has(p, IF) ? must_be(p, IF, "in the line of a PUT or DELETE") : REPLOG_OK;
-    if (is_dumped(p) && (equals_in_any_case(get(p, TXN_STEP), "write") ||
-                         equals_in_any_case(get(p, TXN_STEP), "hidden")))
+    if (is_dumped(p) && (equals_in_any_case(find(p, TXN_STEP), "write") ||
+                         equals_in_any_case(find(p, TXN_STEP), "hidden")))
         return error_set(err, REPLOG_INVALID_ARGUMENT,
                          "the transaction of this record may have aborted: import only the records "
                          "that count by 'replog wal --help', without their \"txn_step\"");

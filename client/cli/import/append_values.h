@@ -1,16 +1,15 @@
-/* append_values.h: reads JSON values one at a time, and converts them. Jansson parses only strings,
- * numbers and literals. Its tree of a whole line would need 230 bytes for each "{}". */
+/* append_values.h: reads JSON values one at a time, and converts them. YAJL parses them without a
+ * tree, so a line needs little more memory than its text. */
 #ifndef CLIENT_CLI_IMPORT_APPEND_VALUES_H
 #define CLIENT_CLI_IMPORT_APPEND_VALUES_H
-
-#include <jansson.h>
 
 #include "base/bytes.h"
 #include "replog/status.h"
 
 struct value {
-    json_t *json;      /* NULL: absent. Arrays and objects are stored as null */
-    struct slice text; /* as it is in the input */
+    enum { IS_ABSENT, IS_NULL, IS_FALSE, IS_TRUE, IS_NUMBER, IS_STRING, IS_NESTED } kind;
+    struct slice text;   /* as it is in the input */
+    struct blob *string; /* the bytes of a string, which a NUL follows; else NULL */
 };
 
 /* Receives a member of an object, or an item of an array with an absent name. Both are borrowed. */
@@ -27,8 +26,19 @@ int value_first_byte(struct slice text);
 
 /* Returns true if the value is present, and not null. */
 bool value_is_set(const struct value *v);
+static inline bool value_is_boolean(const struct value *v) {
+    return v->kind == IS_FALSE || v->kind == IS_TRUE;
+}
 /* Returns the bytes of a string, and an empty slice for other values. */
 struct slice value_string(const struct value *v);
+/* Returns a string up to its first NUL, and NULL for other values. */
+static inline const char *value_chars(const struct value *v) {
+    return v->string ? (const char *)v->string->data : NULL;
+}
+/* Returns a copy of a borrowed value. Free it with blob_unref of its `string`. */
+static inline struct value value_keep(const struct value *v) {
+    return (struct value){v->kind, v->text, blob_ref(v->string)};
+}
 
 enum rounding { ROUND_NEVER, ROUND_DOWN, ROUND_UP };
 /* Converts a number, or a string of digits. Returns false for others, and beyond 64 bits. */
