@@ -37,12 +37,14 @@ class Load(NamedTuple):
     has_retention: bool = False
     has_consumer: bool = False
     has_two_volumes: bool = False
+    is_cold: bool = False  # the files leave the page cache each second
     limits: volume.Limits = volume.Limits()
 
 
 LOADS = {"batches of 128 KiB": Load(),
          "the same with a retention": Load(has_retention=True),
          f"the same with a consumer {LAG_S} s behind": Load(has_consumer=True),
+         "a retention, and a cold cache": Load(has_retention=True, is_cold=True),
          "records of 8 MiB, one partition": Load(8192, 1, 8192),
          "batches of 16 KiB": Load(16),
          "the same with `store_dir`": Load(16, has_two_volumes=True),
@@ -50,7 +52,8 @@ LOADS = {"batches of 128 KiB": Load(),
 
 
 def columns_of(row: str) -> list[str]:
-    return [REPLOG] if LOADS[row].has_two_volumes else [REPLOG, FSYNC, NO_FSYNC]
+    is_alone = LOADS[row].has_two_volumes or LOADS[row].is_cold
+    return [REPLOG] if is_alone else [REPLOG, FSYNC, NO_FSYNC]
 
 
 class Traffic:
@@ -97,6 +100,10 @@ class Traffic:
             body = wire.pack("iiiib[s[iqqi]]", -1, 0, 1, 1 << 30, 0, [
                 ("bench", [(p, offset, -1, most_bytes) for p, offset in offsets.items()])])
             self.consumed_bytes += len(k.send(wire.FETCH, 5, body).receive_body().getbuffer())
+
+    def chill(self, m: Members) -> None:
+        while not self.has_ended.wait(1):
+            m.evict()
 
 
 @contextlib.contextmanager
@@ -156,6 +163,8 @@ def measure(o: argparse.Namespace, system: str, row: str) -> Figures:
         t.unread = queue.SimpleQueue()
         if load.has_consumer:
             clients.append(pool.submit(t.consume))
+        if load.is_cold:
+            clients.append(pool.submit(t.chill, m))
         before = counts_after(8 * o.scale + 2 * LAG_S * load.has_consumer)
         seconds, produced, consumed, read = (
             now - then for now, then in zip(counts_after(max(25 * o.scale, 3)), before))

@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 import brokers
 import costs
+import disks
 import imports
 import kafka_port
 import loads
@@ -83,7 +84,8 @@ HEADLINES = Published("headlines", [kind.name for kind in COMPARED], [
 IN_README = (loads.APPENDS["one"][4], loads.APPENDS["batches"][4], loads.REPLAY.format("disk"),
              f"{loads.PAUSE}, ms", f"{loads.MEMORY}, MiB")
 THREADS = Published("busiest-threads", ["threads"],
-                    [Row("", "threads", row, [*costs.THREADS]) for row in costs.LOADS])
+                    [Row("", "threads", row, [*costs.THREADS, costs.TURNS])
+                     for row in costs.LOADS])
 TABLES = (
     HEADLINES,
     Published("kafka-clients", [brokers.GROUP], kafka_rows(
@@ -96,6 +98,9 @@ TABLES = (
     Published("kafka-large", [brokers.GROUP], kafka_rows("large", "neighbours")),
     Published("kafka-transactions", [brokers.GROUP], kafka_rows(
         "transactions-16", "transactions-1", "commit-latency", "aborted")),
+    Published("limited-disk", ["disks"], [
+        Row("", disks.TABLE, row, disks.columns_of(row), "MiB/s")
+        for row, load in disks.LOADS.items() if not load.is_cold], rounds=1),
     Published("kafka-import", ["imports"], [
         Row("", imports.TABLE, row, imports.columns_of(row), unit)
         for row, unit in imports.UNITS.items()], rounds=1),
@@ -119,8 +124,9 @@ TABLES = (
 
 def busiest(cells: dict[str, list[float]]) -> dict[str, str]:
     """Returns the thread with the highest median of a load, and the rate that fills its core."""
-    us, name = max((median(cell), name) for name, cell in cells.items())
+    us, name = max((median(cells[name]), name) for name in costs.THREADS)
     return {"busiest thread": f"`{name}`", "µs for a record": with_range(cells[name]),
+            "µs in turns": with_range(cells[costs.TURNS]),
             "allows records a second": number(1e6 / us)}
 
 

@@ -15,6 +15,7 @@ import tempfile
 
 import archive
 import brokers
+import commands
 import costs
 import count
 import disks
@@ -43,7 +44,7 @@ from tables import render
 GROUPS = {kind.name: kind for kind in SYSTEMS} | {kafka_port.GROUP: brokers.SYSTEMS} | {
     group.__name__.replace("_", "-"): group
     for module in (loads, libraries, logs, queues, extras, archive, upkeep, distance, wal, count,
-                   costs, status_page, trial, repairs, imports, disks)
+                   costs, status_page, trial, repairs, imports, disks, commands)
     for group in module.GROUPS}
 
 
