@@ -25,8 +25,8 @@ extern "C" {
  *
  * In an append, the member sends each key to the partition that Kafka's Java client chooses.
  * Records without a key share any partition. A batch is atomic and exactly once, also if the topic
- * is widened meanwhile. Each partition counts towards REPLOG_MAX_PARTS. A condition must name its
- * log.
+ * is widened meanwhile. It can reach 1,024 partitions, or fewer if the topic's name is long or a
+ * record has a timer. A condition must name its log.
  *
  * replog_get returns the latest value in any partition, and ignores `stale`. It fails with
  * FAILED_PRECONDITION and REPLOG_CAUSE_LATER_TOMBSTONE if another partition has deleted the key

@@ -479,7 +479,7 @@ static replog_status take_parts(struct cursor *c, const struct block_header *h, 
     struct part p;
     *implied = BLOCK_PARTS;
     for (unsigned n = 0; ok && part_decode(&table, &p); n++) {
-        ok = (is_large ? n == 0 && !part_has_timer(&p) : n < REPLOG_MAX_PARTS) &&
+        ok = (is_large ? n == 0 && !part_has_timer(&p) : n < PART_MAX_PLAIN) &&
              name_is_valid(p.log) && take_part(c, &p, is_large);
         n_records += p.n_records;
         *implied |= p.flags | block_flags_of_row(&p);

@@ -13,11 +13,16 @@ static size_t cost_bytes(const struct part *part) {
 replog_status parts_check_room(const struct parts_builder *b, const struct part *part,
                                replog_error *err) {
     size_t size_bytes = b->block.payload_bytes + cost_bytes(part);
-    if (b->n == REPLOG_MAX_PARTS)
+    unsigned max_parts = b->is_wide ? PART_MAX_PLAIN : REPLOG_MAX_PARTS;
+    if (b->n >= max_parts)
         return error_set(err, REPLOG_INVALID_ARGUMENT,
                          "batch has more than %u parts, which are records with the same log and "
                          "the same time: split it",
-                         REPLOG_MAX_PARTS);
+                         max_parts);
+    if (b->is_wide &&
+        b->table.size_bytes + PART_PLAIN_ROW_BYTES + part->log.size_bytes > UINT16_MAX)
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "batch has more than %u parts with such long names: split it", b->n);
     if (b->block.n_records + part->n_records > REPLOG_MAX_BATCH_RECORDS + 1)
         return error_set(err, REPLOG_INVALID_ARGUMENT,
                          "batch has more than %u records, with one for each further part: split it",

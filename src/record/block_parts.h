@@ -14,6 +14,7 @@ struct parts_builder {
     struct block_builder block;
     struct buffer table;
     unsigned n;
+    bool is_wide; /* its limit is PART_MAX_PLAIN */
 };
 /* Returns INVALID_ARGUMENT if the block has no room for the part. */
 replog_status parts_check_room(const struct parts_builder *b, const struct part *part,

@@ -39,6 +39,9 @@ enum part_kind {
 enum { TXN_NAME_AT = 2 };
 
 enum { PART_MAX_ROW_BYTES = 32 }; /* of a part with records, without the name and the producer */
+/* From LEVEL_WIDE_BLOCKS on, a block without timers may have this many parts, so that a batch can
+ * reach all partitions of a wide topic. Their table must have at most UINT16_MAX bytes. */
+enum { PART_MAX_PLAIN = 1024, PART_PLAIN_ROW_BYTES = 11 /* without the name */ };
 
 struct part {
     enum part_kind kind;

@@ -64,17 +64,40 @@ struct routed_records {
     struct route route; /* with the name of its log */
     struct block_builder block;
     bool is_void;
+    uint16_t sorted; /* the part that has this index in the order of the routes */
 };
+
+static int compare_routes(const struct route *a, const struct route *b) {
+    if (a->delay_ms != b->delay_ms) return a->delay_ms < b->delay_ms ? -1 : 1;
+    if (a->at_ms != b->at_ms) return a->at_ms < b->at_ms ? -1 : 1;
+    return slice_compare(a->log, b->log);
+}
+
+static struct routed_records *sorted_part(const struct record_sink *s, size_t i) {
+    return &s->parts[s->parts[i].sorted];
+}
+
+/* Returns the number of parts whose routes precede this one. */
+static size_t rank_of(const struct record_sink *s, const struct route *route) {
+    size_t i = 0;
+    ARRAY_SKIP_WHILE(i, s->n_parts, compare_routes(&sorted_part(s, i)->route, route) < 0);
+    return i;
+}
 
 static replog_status open_part(struct record_sink *s, const struct route *route,
                                replog_error *err) {
     replog_status status = route_check(route, err);
-    if (status == REPLOG_OK)
-        status = parts_check_room(&(struct parts_builder){.n = (unsigned)s->n_parts},
-                                  &(struct part){0}, err);
+    s->has_timers |= route->delay_ms || route->at_ms;
+    const struct parts_builder all = {.n = (unsigned)s->n_parts, .is_wide = !s->has_timers};
+    if (status == REPLOG_OK) status = parts_check_room(&all, &(struct part){0}, err);
     if (status != REPLOG_OK) return status;
     if (!ARRAY_GROW(s->parts, s->n_parts, s->capacity)) return error_no_memory(err, "a part");
-    s->parts[s->n_parts] = (struct routed_records){*route, s->block, false};
+    s->parts[s->n_parts] = (struct routed_records){*route, s->block, false, 0};
+    size_t rank = rank_of(s, route);
+    for (size_t i = s->n_parts; i > rank; i--) s->parts[i].sorted = s->parts[i - 1].sorted;
+    s->parts[rank].sorted = (uint16_t)s->n_parts;
+    s->n_partitions +=
+        s->partitions && route->log.data == (uint8_t *)s->partitions[s->n_partitions].text;
     if (s->n_parts > 0) block_begin(&s->parts[s->n_parts].block);
     s->block = (struct block_builder){0};
     s->n_parts++;
@@ -88,13 +111,10 @@ static replog_status find_part(struct record_sink *s, struct route route, struct
     replog_status status =
         s->block.n_records ? open_part(s, &(struct route){.log = s->log}, err) : REPLOG_OK;
     if (route.log.size_bytes == 0) route.log = s->log;
-    size_t i = 0;
-    while (i < s->n_parts && (s->parts[i].route.delay_ms != route.delay_ms ||
-                              s->parts[i].route.at_ms != route.at_ms ||
-                              slice_compare(s->parts[i].route.log, route.log) != 0))
-        i++;
-    if (status == REPLOG_OK && i == s->n_parts) status = open_part(s, &route, err);
-    if (status == REPLOG_OK) *b = &s->parts[i].block;
+    size_t i = rank_of(s, &route);
+    bool is_new = i == s->n_parts || compare_routes(&sorted_part(s, i)->route, &route) != 0;
+    if (status == REPLOG_OK && is_new) status = open_part(s, &route, err);
+    if (status == REPLOG_OK) *b = &sorted_part(s, i)->block;
     return status;
 }
 
@@ -104,9 +124,10 @@ static replog_status place(struct record_sink *s, struct slice key, bool has_key
     struct placement *p = s->placement;
     if (p && route->log.size_bytes) p->resolve(p, &route->log);
     if (!p || route->log.size_bytes || p->n_partitions < 2) return REPLOG_OK;
-    if (!s->partitions) s->partitions = malloc((REPLOG_MAX_PARTS + 1) * sizeof *s->partitions);
+    size_t most = max_u64(min_u64(p->n_partitions, PART_MAX_PLAIN), REPLOG_MAX_PARTS);
+    if (!s->partitions) s->partitions = malloc((most + 1) * sizeof *s->partitions);
     if (!s->partitions) return error_no_memory(err, "a part");
-    struct log_name *name = &s->partitions[s->n_parts]; /* it stays if its part is new */
+    struct log_name *name = &s->partitions[s->n_partitions]; /* it stays if its part is new */
     *name = topics_log_name(s->log,
                             has_key ? topics_partition_of(key, p->n_partitions) : p->keyless_index);
     route->log = slice_of_text(name->text);
@@ -150,7 +171,7 @@ static replog_status refuse_large(replog_error *err) {
 
 static replog_status join_parts(struct record_sink *s, bool is_batch, const struct block_job *job,
                                 struct append_block *block, replog_error *err) {
-    struct parts_builder all = {0};
+    struct parts_builder all = {.is_wide = !s->has_timers};
     size_t size_bytes = 0;
     for (struct routed_records *r = s->parts; r < s->parts + s->n_parts; r++) {
         end_batch(&r->block, is_batch || s->n_parts > 1);

@@ -38,7 +38,8 @@ struct record_sink {
     struct log_name *partitions; /* the names for the parts of a topic */
     struct block_builder block;  /* has the records until one has a route */
     struct routed_records *parts;
-    size_t n_parts, capacity;
+    size_t n_parts, capacity, n_partitions;
+    bool has_timers;
     struct buffer headers; /* of the present record */
     bool has_later_field;  /* a record has a field that its log does not take; it was ignored */
 };

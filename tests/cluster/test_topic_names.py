@@ -110,7 +110,9 @@ def test_a_retry_after_a_widening_gets_its_first_result(t):
         equal([append(i, *batch) for i, batch in enumerate(batches, 1)], first, "the retries")
     fails(lambda: append(2, "a#*", [b"other", *batches[1][1][1:]]), "ALREADY_EXISTS")
     is_whole_topic(lambda: append(5, *batches[0]), "a new append")
-    fails(lambda: append(5, *batches[3]), "INVALID_ARGUMENT", "more than 64 parts")
+    equal(connect(c).grow("a", 1100), 0, "the widening")
+    fails(lambda: append(5, "a#*", [b"%d" % i for i in range(9000)]), "INVALID_ARGUMENT",
+          "more than 1024 parts")
     equal(len(fetch_all(connect(c), "a")), sum(len(keys) for _, keys in batches), "the records")
     for sequence in 5, 6:
         append(sequence, *batches[2])

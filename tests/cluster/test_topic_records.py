@@ -7,6 +7,8 @@ import resource
 import signal
 import subprocess
 
+import pytest
+
 from harness import becomes, check, equal, needs, spawn, wait
 from kafka_clusters import ODD, connect, kafka_cluster, kcat
 from kafka_transactions import Producer
@@ -158,6 +160,21 @@ def test_an_interrupted_file_continues_in_many_partitions(t):
     equal([int(r.value) for r in sorted(consume(c, "a"), key=lambda r: int(r.key))],
           sorted(range(len(lines)), key=lambda i: i % 5000), "the values of each key")
     equal(c.cli("topic", "get", "a", 7).ok().json[0]["value"], "55007", "the last value")
+
+
+@pytest.mark.parametrize("topic", ["a", "a" * 120], ids=["short_name", "long_name"])
+def test_a_wide_topic_needs_few_appends(t, topic):
+    c = kafka_cluster(t)
+    connect(c).create(topic, 1000)
+    seq = c.status()["commit_seq"]
+    produce_lines(c, topic, (f"{i}\t{i}" for i in range(20_000))).ok()
+    n_parts = c.status()["commit_seq"] - seq - 20_000  # each part has a COMMIT
+    check(n_parts < (3000 if topic == "a" else 16_000), f"the lines have become {n_parts} parts")
+    c[1].kill()
+    c[1].start()
+    c.ready()
+    equal(sorted(int(r.value) for r in fetch_all(connect(c), topic)), [*range(20_000)],
+          "the records")
 
 
 def test_large_values_are_read_into_the_same_memory(t):

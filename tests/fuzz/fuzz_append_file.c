@@ -155,7 +155,7 @@ static bool count_batch(void *user, const replog_batch *batch, bool single, uint
 static void check_topic(enum append_format format, struct fuzz input) {
     uint64_t skip = 0;
     for (int round = 0; round < 4; round++) {
-        struct topic t = {{place, .checks_moves = true}, .last_line = skip};
+        struct topic t = {{place, .max_parts = 2, .checks_moves = true}, .last_line = skip};
         struct append_file file = {.format = format,
                                    .skip_lines = skip,
                                    .defaults = {.log = "a", .is_topic = true},

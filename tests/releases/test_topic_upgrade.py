@@ -40,3 +40,19 @@ def names_of_partitions_begin_with_the_upgrade_from(t, old):
           (seqs[0], b"a#0"), "both logs after the upgrade")
     fails(lambda: logs.put("a", b"k"), "INVALID_ARGUMENT", "a#0")
     use_commands("c")
+
+
+@for_releases(min_level=16, max_level=16)
+def wide_batches_begin_with_the_upgrade_from(t, old):
+    c = old.cluster(1)
+    current(t).client_of(c).cli("topic", "create", "a", "--partitions", 100).ok()
+    upgrade_all(c)
+    logs = Logs(t, c[1])
+    request = logs.stub.batch([(b"", b"v")] * 65, log="a#1")
+    for i, record in enumerate(request.records, 1):
+        record.log = f"a#{i}"
+    fails(lambda: list(logs.stream("Append", request)), "INVALID_ARGUMENT", "replog upgrade")
+    produce_lines(c, "a", (f"k{i}\tv" for i in range(1000))).ok()
+    c.cli("upgrade", "--yes").ok()
+    list(logs.stream("Append", request))
+    equal(len(consume(c, "a")), 1065, "the records")

@@ -1,14 +1,16 @@
 #include "client/cli/import/append_file.h"
 
 #include <inttypes.h>
-#include <jansson.h>
+#include <search.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "base/error.h"
 #include "base/json.h"
 #include "client/lib/calls/batch.h"
 
-enum { PLACED_BATCH_BYTES = 256 << 10 };
+/* A wide batch is larger, so that its parts do not become tiny blocks. */
+enum { PLACED_BATCH_BYTES = 256 << 10, WIDE_BATCH_BYTES = REPLOG_MAX_VALUE_BYTES };
 
 /* Returns the line in which the current record begins. */
 static uint64_t first_line(const struct append_file *f) {
@@ -23,7 +25,8 @@ static replog_status send_batch(struct append_file *f, bool single, replog_error
     client_batch_reset(f->batch);
     f->in_exported_batch = f->is_large = f->may_be_rejected = f->has_conditions = f->has_timers =
         false;
-    f->split_records = 0;
+    f->split_records = f->n_parts = 0;
+    if (f->placer) memset(f->has_partition, 0, sizeof f->has_partition);
     return goes_on ? REPLOG_OK : error_set(err, REPLOG_CANCELLED, "import was stopped");
 }
 
@@ -43,17 +46,39 @@ static struct slice contents(const struct buffer *b) {
     return (struct slice){b->data, b->size_bytes};
 }
 
+struct used_log {
+    char name[REPLOG_MAX_NAME_BYTES + 1]; /* must be the first field */
+    bool has_had_ttl;
+};
+
+static int compare_names(const void *a, const void *b) {
+    return strcmp(a, b);
+}
+
+static void forget_logs(struct append_file *f) {
+    tdestroy(f->logs, free);
+    f->logs = NULL;
+    f->n_logs = 0;
+}
+
 /* Sets may_be_rejected if the log of the current line may be missing, or unfit for its TTL. */
 static replog_status note_log(struct append_file *f, replog_error *err) {
     bool has_ttl = replog_extras_ttl(f->parsed.extras) != 0;
-    if (!f->logs) f->logs = json_object();
-    const json_t *known = json_object_get(f->logs, f->parsed.log);
-    if (known && (json_is_true(known) || !has_ttl)) return REPLOG_OK;
-    f->may_be_rejected = true;
-    if (json_object_size(f->logs) > REPLOG_MAX_LOGS) json_object_clear(f->logs);
-    return json_object_set_new(f->logs, f->parsed.log, json_boolean(has_ttl))
-               ? error_no_memory(err, "the names of logs")
-               : REPLOG_OK;
+    struct used_log **known = tfind(f->parsed.log, &f->logs, compare_names);
+    f->may_be_rejected |= !known || (has_ttl && !(*known)->has_had_ttl);
+    if (known) {
+        (*known)->has_had_ttl |= has_ttl;
+        return REPLOG_OK;
+    }
+    if (f->n_logs > REPLOG_MAX_LOGS) forget_logs(f);
+    struct used_log *log = malloc(sizeof *log);
+    if (!log) return error_no_memory(err, "the names of logs");
+    memcpy(log->name, f->parsed.log, sizeof log->name);
+    log->has_had_ttl = has_ttl;
+    f->n_logs++;
+    if (tsearch(log, &f->logs, compare_names)) return REPLOG_OK;
+    free(log);
+    return error_no_memory(err, "the names of logs");
 }
 
 /* Gives the batch the large limits if the record of the current line needs them, and its log has
@@ -178,13 +203,17 @@ static replog_status add_placed(struct append_file *f, struct line_record r, rep
                          f->parsed.partition, r.partition, keeping_advice(f, 0));
     size_t size_bytes =
         r.key.size_bytes + (r.value ? r.value->size_bytes : 0) + replog_extras_bytes(r.extras);
-    if (replog_batch_bytes(f->batch) + size_bytes > PLACED_BATCH_BYTES ||
-        add_to(f->batch, f, r, NULL)) {
+    size_t max_bytes =
+        f->placer->max_parts > REPLOG_MAX_PARTS ? WIDE_BATCH_BYTES : PLACED_BATCH_BYTES;
+    if (replog_batch_bytes(f->batch) + size_bytes > max_bytes ||
+        (!f->has_partition[r.partition] && f->n_parts >= f->placer->max_parts))
         status = append_file_flush(f, err);
-        prepare_large(f, r);
-        if (!status) status = add_to(f->batch, f, r, err);
-    }
+    client_batch_widen(f->batch);
+    prepare_large(f, r);
+    if (!status) status = add_to(f->batch, f, r, err);
     if (status) return status;
+    f->n_parts += !f->has_partition[r.partition];
+    f->has_partition[r.partition] = true;
     f->may_be_rejected = true;
     f->batch_last_line = f->lines;
     return REPLOG_OK;
@@ -448,6 +477,8 @@ static replog_status take_step(struct append_file *f, enum frame_step step, repl
 static replog_status feed_json(struct append_file *f, struct slice bytes, replog_error *err) {
     size_t begin = 0;
     for (size_t i = 0; i < bytes.size_bytes; i++) {
+        if (f->frames.in_string)
+            i = frames_pass_string(&f->frames, bytes.data, i, bytes.size_bytes - 1);
         enum frame_step step = frames_step(&f->frames, bytes.data[i]);
         if (step == FRAME_TEXT) continue;
         replog_status status = extend_line(f, (struct slice){bytes.data + begin, i - begin}, err);
@@ -525,6 +556,6 @@ void append_file_free(struct append_file *f) {
     buffer_free(&f->text);
     buffer_free(&f->decoded);
     text_decoder_free(&f->decoder);
-    json_decref(f->logs);
+    forget_logs(f);
     append_line_free(&f->parsed);
 }

@@ -30,6 +30,7 @@ struct placer {
      * its partition to the chosen one. INVALID_ARGUMENT: the record is refused. */
     replog_status (*place)(struct placer *self, struct line_record *r, replog_error *err);
     uint64_t n_partitions; /* `place` sets it */
+    uint64_t max_parts;    /* likewise: the number of partitions that a batch may have */
     bool keeps_partitions; /* each record stays in the partition of its line */
     bool checks_moves;     /* a key whose hash chooses another partition is refused */
     bool drops_times;      /* `place` sets it if the topic replaces the times of records */
@@ -74,11 +75,14 @@ struct append_file {
     bool has_long_lines;   /* their limit is APPEND_MAX_LARGE_LINE_BYTES */
     bool has_conditions;   /* in `batch` */
     bool has_timers;       /* of single lines, which do not enter the log together anyway */
-    struct json_t *logs;   /* the names that lines have used; true: also with a TTL */
+    void *logs;            /* the names that lines have used, for tsearch */
+    size_t n_logs;
     char dumped_log[REPLOG_MAX_NAME_BYTES + 1]; /* the first one of the lines */
     struct table_shape shape;
     struct slice ahead; /* the input after the current line, as far as it has arrived */
     replog_batch *batch;
+    uint64_t n_parts; /* with a placer: the partitions in `batch` */
+    bool has_partition[REPLOG_MAX_LOGS];
     struct buffer text; /* the incomplete line */
     struct append_line parsed;
     struct key_order order;

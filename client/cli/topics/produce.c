@@ -17,6 +17,8 @@
 #include "client/lib/calls/probe.h"
 #include "client/lib/calls/record_extras.h"
 #include "kafka/batches/batch.h"
+#include "record/levels.h"
+#include "record/part.h"
 
 static const char help[] =
     "usage: replog topic produce NAME [KEY] VALUE [--partition N] [--header NAME=VALUE]...\n"
@@ -76,6 +78,7 @@ struct produce {
     replog_extras *extras;
     const char *file, *delete_key;
     bool repartitions;
+    bool takes_wide;         /* the topic is wide, and the cluster has LEVEL_WIDE_BLOCKS */
     bool has_end_of_options; /* an argument is "--" */
     struct extra_options given;
     struct import_options options;
@@ -130,6 +133,13 @@ static replog_status choose_partition(struct produce *p, const struct line_recor
                      t->name, p->index);
 }
 
+static uint64_t most_parts(const struct produce *p) {
+    const struct lookup *t = &p->topic;
+    if (!p->takes_wide) return REPLOG_MAX_PARTS;
+    size_t row_bytes = PART_PLAIN_ROW_BYTES + strlen(t->name) + strlen("#16383");
+    return min_u64(PART_MAX_PLAIN, UINT16_MAX / row_bytes);
+}
+
 static replog_status place(struct placer *placer, struct line_record *r, replog_error *err) {
     struct produce *p = (struct produce *)(void *)placer;
     struct lookup *t = &p->topic;
@@ -149,6 +159,7 @@ static replog_status place(struct placer *placer, struct line_record *r, replog_
     r->extras = p->extras;
     placer->drops_times = rules.drops_times;
     placer->n_partitions = t->n_partitions;
+    placer->max_parts = most_parts(p);
     if (rules.drops_times)
         client_extras_clear_time(p->extras);
     else if (!replog_extras_event_time(p->extras, &(int64_t){0}))
@@ -233,6 +244,10 @@ static int produce_file(struct produce *p) {
     int status = cli_connect(p->cli, NULL);
     if (status) return status;
     if (lookup_topic(p->cli->client, &p->topic, &err)) return cli_failed(err.status, err.text);
+    struct status_reply member;
+    p->takes_wide = p->topic.n_partitions > REPLOG_MAX_PARTS &&
+                    !client_get_status(p->cli->client, 0, &member, NULL) &&
+                    member.feature_level >= LEVEL_WIDE_BLOCKS;
     replog_client_close(p->cli->client); /* the import opens a client with its own window */
     p->cli->client = NULL;
     int fd = strcmp(p->file, "-") == 0 ? dup(STDIN_FILENO) : open(p->file, O_RDONLY | O_CLOEXEC);

@@ -25,6 +25,7 @@ struct replog_batch {
     uint32_t n_named; /* records and conditions that name their logs */
     bool has_extras;
     bool takes_large;
+    bool is_wide;             /* see client_batch_widen */
     struct batch_part *parts; /* none until a record has a route */
     size_t n_parts, parts_capacity;
     replog_extras *copy; /* for extras that were received; NULL before the first ones */
@@ -61,7 +62,11 @@ void replog_batch_clear(replog_batch *batch) {
 
 void client_batch_reset(replog_batch *b) {
     replog_batch_clear(b);
-    b->takes_large = false;
+    b->takes_large = b->is_wide = false;
+}
+
+void client_batch_widen(replog_batch *b) {
+    b->is_wide = true;
 }
 
 size_t replog_batch_count(const replog_batch *batch) {
@@ -160,7 +165,7 @@ static replog_status too_many_parts(replog_error *err) {
  * *n_parts for them. */
 static replog_status prepare_part(replog_batch *b, const struct extras_draft *d, size_t *n_parts,
                                   replog_error *err) {
-    if (!has_part(b, d->log, d->route.delay_ms, d->route.at_ms)) {
+    if (!(b->is_wide && b->n_parts) && !has_part(b, d->log, d->route.delay_ms, d->route.at_ms)) {
         size_t at = b->n_parts ? b->n_parts : b->count > 0; /* earlier records had no route */
         size_t n_alike = 0; /* parts with and without a name may still merge: see count_parts */
         for (size_t i = 0; i < b->n_parts; i++) n_alike += !b->parts[i].log[0] == !d->log[0];

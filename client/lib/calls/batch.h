@@ -10,6 +10,9 @@ replog_status client_check_record(replog_op op, struct slice key, struct slice v
                                   bool takes_large, replog_error *err);
 /* Clears a batch, and undoes replog_batch_take_large. */
 void client_batch_reset(replog_batch *b);
+/* Leaves the count of the parts to the caller, until the next reset. Each record must name its log.
+ * The caller keeps the limit PART_MAX_PLAIN, and leaves room for the rows of those parts. */
+void client_batch_widen(replog_batch *b);
 /* Returns true if a batch stays within limit_bytes with one more record of this size. */
 bool client_batch_fits(const replog_batch *b, size_t size_bytes, size_t limit_bytes);
 /* Implements replog_batch_put_with and replog_batch_delete_with. */

@@ -44,7 +44,7 @@ export class Topic {
   /**
    * Works like `append` of a {@link Log}, also if the topic is widened meanwhile. Each key goes to
    * the partition that Kafka's Java client chooses. Writes without a key share any partition. A
-   * batch can reach 64 partitions. A condition must name its log.
+   * batch can reach 1,024 partitions. A condition must name its log.
    */
   append(writes: readonly Write[], options?: AppendOptions): Promise<AppendResult> {
     return this.#all.append(writes, options);

@@ -342,7 +342,7 @@ class Topic:
         """Is like `Log.append`, also if the topic is widened meanwhile.
 
         Each key goes to the partition that Kafka's Java client chooses. Writes without a key share
-        any partition. A batch can reach 64 partitions. A condition must name its log.
+        any partition. A batch can reach 1,024 partitions. A condition must name its log.
         """
         return self._all.append(*writes, conditions=conditions, ack=ack, timeout=timeout)
 
