@@ -104,7 +104,7 @@ def formats(m: Brokers, scale: float) -> Figures:
 
 def restore(o: argparse.Namespace, m: Brokers) -> Figures:
     m.call("log", "create", "a", "--no-kv")
-    m.load("a", 3600, "--fill", round(1_000_000 * o.scale))
+    m.run("--log", "a", "bench", "--fill", round(1_000_000 * o.scale))
     m.checkpoint()
     m.call("backup", backup := f"{m.directory}/backup")
     new = Cluster(tempfile.mkdtemp(dir=o.data), o.bin)

@@ -311,6 +311,7 @@ class Moves(Sequence):
 
     def move(self):
         classic, modern = Classic(self.pair), Consumers(self.pair)
+        modern.assignor = "uniform"  # ranges would follow the random id of the classic member
         for group in classic, modern:
             group.odd_share, group.members = 0, [Member()]
         (old, new), case = deal("moves", list(itertools.product(
