@@ -124,7 +124,7 @@ TABLES = (
 
 def busiest(cells: dict[str, list[float]]) -> dict[str, str]:
     """Returns the thread with the highest median of a load, and the rate that fills its core."""
-    us, name = max((median(cells[name]), name) for name in costs.THREADS)
+    us, name = max((median(cells[name]), name) for name in cells if name != costs.TURNS)
     return {"busiest thread": f"`{name}`", "µs for a record": with_range(cells[name]),
             "µs in turns": with_range(cells[costs.TURNS]),
             "allows records a second": number(1e6 / us)}

@@ -148,8 +148,8 @@ def test_the_tables_of_costs_have_their_markers_and_name_the_busiest_thread(t):
         page += pathlib.Path(t.dir, "docs/operate/sizing.md").read_text()
         check(re.search(f"`tests/bench/run.sh {table}` on (slow|the same machine)", page), page)
     import pages
-    equal([*pages.busiest({"wal": [1, 1, 9], "apply": [3, 4, 5]}).values()],
-          ["`apply`", "4 (3–5)", "250,000"], "the busiest thread")
+    equal([*pages.busiest({"wal": [1, 1, 9], "apply": [3, 4, 5], "turns": [6, 7, 8]}).values()],
+          ["`apply`", "4 (3–5)", "7 (6–8)", "250,000"], "the busiest thread")
 
 
 def test_each_table_keeps_its_machine_and_names_only_its_peers(t):
