@@ -30,7 +30,7 @@ static replog_status malformed(const struct parser *p, size_t at, const char *ca
                      (int)strcspn(cause, "\n"), cause);
 }
 
-/* Returns the place of the first byte from `at` on that is neither white space nor one of `also`. */
+/* Returns the place of the first byte from `at` on that is neither white space nor in `also`. */
 static size_t skip(struct slice text, size_t at, const char *also) {
     for (uint8_t byte; at < text.size_bytes && (byte = text.data[at]); at++)
         if (!isspace(byte) && !strchr(also, byte)) break;

@@ -132,7 +132,7 @@ static bool is_copying(const struct log_table *table, struct slice topic) {
     return mark && mark->state.topic[TOPIC_LAST_PARTITION] > 0;
 }
 
-/* Returns true if the topic with the requested id was deleted. `log` is the partition's, or NULL. */
+/* Returns true if the topic with the requested id is gone. `log` is the partition's, or NULL. */
 static bool is_id_gone(const struct partition *p, const struct named_log *log,
                        const struct log_table *table) {
     if (!p->topic_id.low) return false;
