@@ -214,10 +214,9 @@ static void spare_last(const struct log_state *log, struct kept_list *list) {
     if (has_end) list->items[list->n - 1].by_seq = 0;
 }
 
-/* A record that `ahead` replaces needs no lookup in the view. That table may be NULL. */
-static replog_status find_in_view(struct store *store, const struct log_state *log,
-                                  const struct key_offsets *only, const struct newest_keys *ahead,
-                                  struct kept_list *list, replog_error *err) {
+replog_status compaction_find_replacements(struct store *store, const struct log_state *log,
+                                           const struct key_offsets *only, struct kept_list *list,
+                                           replog_error *err) {
     struct sorted_key *keys = malloc((list->n + 1) * sizeof *keys);
     replog_status status = REPLOG_OK;
     size_t n = 0;
@@ -225,11 +224,8 @@ static replog_status find_in_view(struct store *store, const struct log_state *l
     for (size_t i = 0; i < list->n; i++) {
         const struct kept_record record = kept_list_at(list, i);
         bool has_key = find_key(&record, &keys[n].key);
-        bool is_replaced =
-            has_key && ahead && newest_keys_replace(ahead, keys[n].key, record.offset);
-        list->items[i].by_seq = has_key ? is_replaced : record.seq;
-        if (has_key && !is_replaced && (!only || key_offsets_find(only, keys[n].key)))
-            keys[n++].index = i;
+        list->items[i].by_seq = has_key ? 0 : record.seq;
+        if (has_key && (!only || key_offsets_find(only, keys[n].key))) keys[n++].index = i;
     }
     qsort(keys, n, sizeof *keys, by_key);
     for (size_t i = 0; i < n && status == REPLOG_OK; i++) {
@@ -244,12 +240,6 @@ static replog_status find_in_view(struct store *store, const struct log_state *l
     spare_last(log, list);
     free(keys);
     return status;
-}
-
-replog_status compaction_find_replacements(struct store *store, const struct log_state *log,
-                                           const struct key_offsets *only, struct kept_list *list,
-                                           replog_error *err) {
-    return find_in_view(store, log, only, NULL, list, err);
 }
 
 void compaction_list_key(const struct log_state *log, const struct kept_list *list, size_t i,
@@ -282,7 +272,7 @@ struct step {
     struct compaction_budget *budget;
     struct buffer *kept, *expired_keys;
     struct kept_list read;
-    const struct newest_keys *keys; /* of a trim, or of a lap; NULL: only the view decides */
+    const struct newest_keys *keys; /* in the place of the view; NULL: the log has a view */
     /* The next entry: its records, its offsets, and the removals of the entries that it merges. */
     struct kept_list staying;
     uint64_t first_offset, end_offset;
@@ -301,7 +291,7 @@ static bool may_read(const struct step *s) {
 }
 
 static replog_status judge_read(struct step *s, const struct key_offsets *only, replog_error *err) {
-    if (!s->log->no_kv) return find_in_view(s->store, s->log, only, s->keys, &s->read, err);
+    if (!s->keys) return compaction_find_replacements(s->store, s->log, only, &s->read, err);
     find_in_table(s->keys, s->log, &s->read);
     return REPLOG_OK;
 }
@@ -401,7 +391,7 @@ replog_status compaction_keep(struct store *store, const struct log_state *log,
     struct decided_cursor cursor;
     struct history_block block;
     bool is_aborted = false, is_omitted = false;
-    look_ahead(&s, cleanable_seq, place->before.bytes - log->dropped.bytes);
+    if (log->no_kv) look_ahead(&s, cleanable_seq, place->before.bytes - log->dropped.bytes);
     replog_status status = decided_open(&cursor, store, log, log->first_seq, err);
     if (status == REPLOG_OK && may_read(&s)) status = remove_invalid(&s, err);
     while (status == REPLOG_OK && done.before.records < place->before.records && may_read(&s)) {

@@ -1,8 +1,8 @@
-/* lookahead.h: the keys of the blocks that follow a trim of a compacted log.
+/* lookahead.h: the keys of the blocks that follow a trim, for compacted logs without a view.
  *
- * A trim keeps no record that such a block replaces. That only saves work: a lookup in the view, or
- * without one a removal in a later pass. So a log's table ends where its share of the memory ends,
- * or at a block that cannot be read. It lasts from trim to trim, so that each block is read once.
+ * A trim keeps no record that such a block replaces. That only saves work, because a pass would
+ * remove the record later. So a log's table ends where its share of the memory ends, or at a block
+ * that cannot be read. It lasts from trim to trim, so that each block is read once.
  *
  * The leader's core owns the tables, and lends them to the worker for a round. */
 #ifndef STATE_COMPACTION_LOOKAHEAD_H
