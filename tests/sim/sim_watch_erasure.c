@@ -26,6 +26,12 @@ static bool must_be_gone(const struct search *s, const uint8_t *bytes,
     return block_last_seq(h) <= (is_named ? s->seq : s->trimmed_seq);
 }
 
+/* A CARRY has trimmed blocks of the default log, and a SETTLE those that a view lacks. They were
+ * not dropped before that record. */
+static bool has_copies(const uint8_t *bytes) {
+    return block_first_op(bytes) == REPLOG_OP_CARRY || block_first_op(bytes) == REPLOG_OP_LOG;
+}
+
 static void search_file(const char *name, void *user) {
     const struct search *s = user;
     const struct disk *disk = disk_mem_table(s->m->disk.mem);
@@ -50,8 +56,7 @@ static void search_file(const char *name, void *user) {
                      "[erasure] member %" PRIu64 " reports the erasure up to seq %" PRIu64
                      ", but %s has the block of seq %" PRIu64,
                      s->m->id, s->seq, name, h.first_seq);
-        /* A CARRY has trimmed blocks of the default log, which were not dropped. */
-        if (block_first_op(bytes + at) == REPLOG_OP_CARRY) at += h.length - 1;
+        if (has_copies(bytes + at)) at += h.length - 1;
     }
     free(bytes);
 }

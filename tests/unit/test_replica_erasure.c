@@ -151,6 +151,30 @@ static void a_deleted_log_is_erased_although_all_members_keep_restarting(void **
     assert_int_equal(files_with_secret(), 0);
 }
 
+static void note_last_change(const replog_record *r, void *change) {
+    if (r->op == REPLOG_OP_LOG) *(enum log_change *)change = log_record_peek(r->value).change;
+}
+
+/* A copy after the deletion would outlast an erasure that begins in between. */
+static void no_block_of_a_deleted_log_is_copied_for_its_view(void **state) {
+    (void)state;
+    for (unsigned delay_ms = 0; delay_ms < 100; delay_ms++) {
+        struct log_record view = {.change = LOG_SET,
+                                  .flags = LOG_BEGINS_COMPACTION | LOG_POLICY_RULES};
+        enum log_change last = LOG_CREATE;
+        log_record_set_topic(&view, TOPIC_POLICY, TOPIC_COMPACTS);
+        view.id = change(&(struct log_record){.change = LOG_CREATE, .flags = LOG_NO_KV});
+        (void)append("a", 1, 'S', 100);
+        world_run(w, 2000);
+        (void)change(&view);
+        world_run(w, delay_ms);
+        change_log(LOG_DELETE);
+        world_run(w, 200);
+        world_each_record(w, world_leader(w, 10000), note_last_change, &last);
+        assert_int_not_equal(last, LOG_SETTLE);
+    }
+}
+
 static replog_status get(const char *key) {
     struct sim_member *m = sim_member(w->sim, world_leader(w, 10000));
     struct sim_scope scope = sim_member_enter(m);
@@ -200,6 +224,7 @@ int main(void) {
         TEST(a_truncated_default_log_is_erased_and_stays_in_the_wal),
         TEST(old_groups_are_erased_from_a_reused_file),
         TEST(a_deleted_log_is_erased_although_all_members_keep_restarting),
+        TEST(no_block_of_a_deleted_log_is_copied_for_its_view),
         TEST(a_record_that_is_deleted_from_within_a_batch_loses_its_key),
         TEST(an_idle_cluster_comes_to_rest),
     };

@@ -95,17 +95,19 @@ void settler_gathered(struct core *c, struct core_effects *fx) {
                                           .seq = x->upto_seq,
                                           .mark = mark_of(c, &x->log),
                                           .kept = {x->blocks.data, x->blocks.size_bytes}};
-        struct named_log *log = log_table_find(c->catalog.table, name);
+        struct named_log *log = catalog_find(c, name);
         if (log) log->leader.lags_in_settling = x->is_partial;
         if (log && x->has_counted)
             log->leader.recount_ms = c->now_ms + x->log.txns.n_aborted / COUNTED_ABORTS_PER_MS;
         if (x->is_partial || i + 1 == SETTLING_MAX_LOGS) k->due_ms = 0;
         has_passed_all &= !x->is_partial || record.seq > 0;
         if (has_passed_all) k->next_log = log_table_lower_bound(c->catalog.table, name) + 1;
+        /* Blocks that follow the deletion of their log could outlast its erasure. */
+        if (!log || log->state.id != x->log.id) continue;
         if (record.seq <= record.mark.data_seq || !take_space(c, x->blocks.size_bytes)) continue;
         k->record_seq =
             max_u64(k->record_seq, local_log_append_change(c, x->log.name, &record, fx));
-        if (log) log->leader.settle_seq = k->record_seq;
+        log->leader.settle_seq = k->record_seq;
     }
     settler_free(c);
 }
