@@ -49,17 +49,10 @@ static struct slice take_text(struct parser *p) {
     return (struct slice){p->text.data + begin, p->end - begin};
 }
 
-static bool may_have_unicode_escape(struct slice text) {
-    const uint8_t *end = text.data + text.size_bytes;
-    for (const uint8_t *at = text.data; (at = memchr(at, 'u', (size_t)(end - at))); at++)
-        if (at[-1] == '\\') return true; /* the text begins with a quote */
-    return false;
-}
-
 /* YAJL would silently replace half of a surrogate pair. The escapes of `text` are complete. */
 static bool has_lone_surrogate(struct slice text) {
     bool needs_low = false;
-    if (!may_have_unicode_escape(text)) return false;
+    if (!memmem(text.data, text.size_bytes, "\\u", 2)) return false;
     for (size_t i = 0; i < text.size_bytes; i++) {
         const uint8_t *b = text.data + i;
         bool is_surrogate = b[0] == '\\' && b[1] == 'u' && tolower(b[2]) == 'd' && b[3] >= '8';
@@ -210,10 +203,9 @@ static void write_compact(struct slice text, struct buffer *out) {
     if (!to) return;
     for (size_t i = 0; i < text.size_bytes; i++) {
         uint8_t byte = text.data[i];
-        *to = byte;
-        to += in_string | (byte > ' ');
-        in_string ^= (byte == '"') & !is_escaped;
-        is_escaped = (byte == '\\') & !is_escaped;
+        if (in_string || byte > ' ') *to++ = byte;
+        if (byte == '"' && !is_escaped) in_string = !in_string;
+        is_escaped = !is_escaped && byte == '\\';
     }
     out->size_bytes = (size_t)(to - out->data);
 }
