@@ -171,7 +171,7 @@ static void no_block_of_a_deleted_log_is_copied_for_its_view(void **state) {
         change_log(LOG_DELETE);
         world_run(w, 200);
         world_each_record(w, world_leader(w, 10000), note_last_change, &last);
-        assert_int_not_equal(last, LOG_SETTLE);
+        assert_int_equal(last, LOG_DELETE);
     }
 }
 
