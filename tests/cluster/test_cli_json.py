@@ -89,7 +89,7 @@ def records(c, run):
     run("append", "--log", "b", "--file", "-", "--format", "json",
         stdin=b'{"key":"","value":"","empty_key":true,"null_value":true}')
     later = c.cli("append", "--log", "b", "--delay", "1d", "k", "v").ok().json[0]["last_seq"]
-    for line in ("read", "timer list", f"timer cancel {later}"):
+    for line in ("read --timers", "read", "timer list", f"timer cancel {later}"):
         run(*line.split(), "--log", "b")
     run("consumer", "create", "w", "--shared", "--attempts", "1")
     c.cli("work", "w", "--until-empty", "--", "false").ok()
