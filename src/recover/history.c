@@ -11,13 +11,13 @@ struct gaps {
     size_t n, capacity;
 };
 
-/* Returns the index of a source, or else that of its intact tables, or NULL. */
+/* Returns the index of a source, or else that of its intact blocks, or NULL. */
 static struct store *open_index(const struct job *j, const struct place *s) {
     struct store *index = NULL;
     if (s->index &&
         !(s->index->has_unlisted_tables && s->index->ops->applied(s->index) < j->state_seq))
         return s->index;
-    return j->io->open_store(j->io->ctx, s->store_dir.text, STORE_INTACT_TABLES, &index, NULL)
+    return j->io->open_store(j->io->ctx, s->store_dir.text, STORE_INTACT_BLOCKS, &index, NULL)
                ? s->index
                : index;
 }

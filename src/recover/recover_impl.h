@@ -48,6 +48,17 @@ struct span {
     uint64_t kept_seq;      /* the best log has it up to here; 0: not at all */
 };
 
+/* A store, or a second store with the tables of a damaged one. */
+struct reader {
+    struct store *store; /* NULL: the empty state before seq 1 */
+    const char *dir;
+    uint64_t seq, whole_seq;
+    bool is_sound;            /* false: it has STORE_INTACT_TABLES or a later access */
+    uint64_t n_entries, risk; /* of one that is not sound */
+    bool has_ends; /* the WAL has the blocks that the states of its logs may lack (runs/ends.h) */
+    bool lacks_table; /* a whole one */
+};
+
 struct job {
     const struct recovery *r;
     const struct replica_io *io;
@@ -124,6 +135,26 @@ replog_status state_choose(struct job *j, replog_error *err);
 /* Fills the new index with that state, without the blocks of named logs. Needs the new WAL. */
 replog_status state_copy(struct job *j, replog_error *err);
 void state_close(struct job *j);
+
+/* ---- answers.c */
+
+/* The kinds of entries differ in the stores that can supply them. */
+enum entry_kind {
+    ENTRY_OF_STATE,   /* those with the seq of the start */
+    ENTRY_OF_CATALOG, /* the same, if they have `has_ends`; failing that, earlier ones */
+    ENTRY_OF_DATA,    /* also later ones, because the replay corrects entries that are too new */
+    ENTRY_LOG_KEY,    /* also earlier ones, because keys.c applies the records since */
+    ENTRY_USER_KEY    /* the same for the default log */
+};
+/* Returns true if the replay from `start` can use such entries of a store. */
+bool answers_fit(const struct job *j, const struct reader *r, const struct reader *start,
+                 enum entry_kind kind);
+/* Gets the entry op->key of one store, and sets op->seq. */
+replog_status answers_get(const struct reader *r, struct store_op *op, struct buffer *value);
+/* Does the same with all stores that may know the entry. Sets *from to the one whose answer counts.
+ * Returns DATA_LOSS if there is none. */
+replog_status answers_decide(const struct job *j, const struct reader *start, enum entry_kind kind,
+                             struct store_op *op, struct buffer *value, const struct reader **from);
 
 /* ---- doubtful.c */
 

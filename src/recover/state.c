@@ -5,7 +5,8 @@
  * to one seq. All other entries must come from stores with exactly the seq of the start.
  *
  * A damaged block fails all scans that touch its range. If that is so in all stores, the range is
- * reported, and its keys are fetched one by one, because a get passes most damaged blocks. */
+ * reported, and its keys are fetched one by one, because a get passes most damaged blocks. Without
+ * a sound store, all entries are fetched like that (answers.c). */
 #include "recover/recover_impl.h"
 
 enum { BATCH_BYTES = 1 << 20, SHOWN_BYTES = 64 };
@@ -13,6 +14,7 @@ enum { BATCH_BYTES = 1 << 20, SHOWN_BYTES = 64 };
 #define COST_OF_RANGE   UINT64_C(4)
 #define COST_OF_GETS    (UINT64_C(1) << 29) /* of a range of the catalog, if they all succeed */
 #define COST_OF_DOUBT   (UINT64_C(1) << 32)
+#define COST_OF_EARLIER (UINT64_C(7) << 30) /* if an earlier store has to answer some */
 #define COST_OF_CATALOG (UINT64_C(1) << 33)
 
 /* Of the tables of a damaged store. The first two probably have all entries. */
@@ -22,34 +24,25 @@ enum { BATCH_BYTES = 1 << 20, SHOWN_BYTES = 64 };
 #define RISK_OF_SUBSET       (COST_OF_DOUBT + COST_OF_DOUBT / 4) /* the whole store opens, too */
 #define RISK_OF_LOST_BULK    (COST_OF_DOUBT + COST_OF_DOUBT / 2)
 
-struct reader {
-    struct store *store; /* NULL: the empty state before seq 1 */
-    const char *dir;
-    uint64_t seq, whole_seq;
-    bool is_sound;            /* false: it has STORE_INTACT_TABLES or a later access */
-    uint64_t n_entries, risk; /* of one that is not sound */
-    bool has_ends; /* the WAL has the blocks that the states of its logs may lack (runs/ends.h) */
-};
-
 #define BOUND(text)                                                                                \
     { (const uint8_t *)(text), sizeof(text) - 1 }
 /* Leaves out the entries of src/runs. src/state/README.md lists the kinds. */
 static const struct section {
     struct slice from, to;
-    bool is_data;     /* the replay corrects entries that are too new */
+    enum entry_kind kind;
     const char *what; /* NULL: history.c reports its gaps */
-} sections[] = {{BOUND(""), BOUND(""), true, "keys of the default log"},
-                {BOUND("a"), BOUND("c"), false, "pieces of the archive"},
-                {BOUND("c"), BOUND("d"), false, "named logs and their consumers"},
-                {BOUND("d"), BOUND("i"), false, "epochs and settings of logs"},
-                {BOUND("i"), BOUND("j"), true, "records that compaction has kept"},
-                {BOUND("j"), BOUND("k"), false, "jobs"},
-                {BOUND("k"), BOUND("l"), true, "keys without a record"},
-                {BOUND("l"), BOUND("r"), false,
+} sections[] = {{BOUND(""), BOUND(""), ENTRY_USER_KEY, "keys of the default log"},
+                {BOUND("a"), BOUND("c"), ENTRY_OF_STATE, "pieces of the archive"},
+                {BOUND("c"), BOUND("d"), ENTRY_OF_CATALOG, "named logs and their consumers"},
+                {BOUND("d"), BOUND("i"), ENTRY_OF_STATE, "epochs and settings of logs"},
+                {BOUND("i"), BOUND("j"), ENTRY_OF_DATA, "records that compaction has kept"},
+                {BOUND("j"), BOUND("k"), ENTRY_OF_STATE, "jobs"},
+                {BOUND("k"), BOUND("l"), ENTRY_LOG_KEY, "keys without a record"},
+                {BOUND("l"), BOUND("r"), ENTRY_OF_STATE,
                  "time indexes, job counts, archive objects, producers or transactions"},
-                {BOUND("r"), BOUND("r\0\0\0\0\0\0\0\1"), true, NULL},
-                {BOUND("s"), BOUND("y"), false, "timers, transactions or archive objects"},
-                {BOUND("y"), BOUND(""), false, "users and ACLs"}};
+                {BOUND("r"), BOUND("r\0\0\0\0\0\0\0\1"), ENTRY_OF_DATA, NULL},
+                {BOUND("s"), BOUND("y"), ENTRY_OF_STATE, "timers, transactions or archive objects"},
+                {BOUND("y"), BOUND(""), ENTRY_OF_STATE, "users and ACLs"}};
 enum { N_SECTIONS = sizeof sections / sizeof *sections };
 static const struct section *const catalog = &sections[2], *const log_keys = &sections[6];
 static const struct section meta = {.what = "consumers of the default log, and named sessions"};
@@ -61,20 +54,15 @@ struct merge {
     const struct section *section;
     struct store_batch batch;
     uint64_t cost;
-    bool has_doubts;      /* about the keys that were fetched for the last range */
-    bool has_failed_gets; /* among them */
+    bool has_doubts;   /* about the keys that were fetched for the last range */
+    uint64_t get_cost; /* of the worst one among them, if they are of the catalog */
+    uint64_t log_id;   /* of the last call of has_log */
+    bool has_log;
     replog_error failure; /* not OK: the merge has ended, but not at damage */
 };
 
-static bool is_exact(const struct reader *r, const struct reader *start, const struct section *s,
-                     const struct job *j) {
-    if (!r->store || !r->is_sound || (s == catalog && !r->has_ends)) return false;
-    return r->seq == start->seq ||
-           (s->is_data && r->seq > start->seq && r->seq <= best_log_reach(j, start->seq));
-}
-
 static bool is_source(const struct merge *m, const struct reader *r) {
-    return is_exact(r, m->start, m->section, m->j);
+    return r->is_sound && answers_fit(m->j, r, m->start, m->section->kind);
 }
 
 static void flush(struct merge *m) {
@@ -167,43 +155,45 @@ static void pass_damage(struct merge *m, const struct reader *r, struct slice at
         buffer_clear(key);
 }
 
-static replog_status get(const struct merge *m, const struct reader *r, struct store_op *op,
-                         struct buffer *value) {
-    buffer_clear(value);
-    return (m->section == sections ? r->store->ops->get : r->store->ops->get_log)(
-        r->store, op->key, value, &op->seq, NULL);
-}
-
-/* Asks the most reliable store that is no source, but that the best log connects with the start.
- * keys.c applies the later records to its answer. */
-static replog_status get_doubtful(struct merge *m, struct store_op *op, struct buffer *value) {
-    const struct job *j = m->j;
-    const struct reader *best = NULL;
-    for (const struct reader *r = j->readers; r < j->readers + j->n_readers; r++) {
-        if (!r->store || !r->seq || r->risk >= (best ? best->risk : RISK_OF_LOST_BULK) ||
-            best_log_reach(j, r->seq) != best_log_reach(j, m->start->seq))
-            continue;
-        replog_status status = get(m, r, op, value);
-        if (status == REPLOG_OK || status == REPLOG_NOT_FOUND) best = r;
+/* An earlier store may have the keys of a log that was deleted since. */
+static bool has_log(struct merge *m, struct slice key) {
+    uint64_t id = history_key_number(key, 0);
+    if (id != m->log_id) {
+        flush(m);
+        m->has_log = history_find_id(m->to, id, &(struct log_state){0}, NULL) == REPLOG_OK;
     }
-    m->has_doubts |= best && !best->is_sound;
-    return best ? get(m, best, op, value) : REPLOG_DATA_LOSS;
+    m->log_id = id;
+    return m->has_log;
 }
 
-/* Takes the entry that a source has for this key. Without an answer, an outdated or deleted entry
- * could return. So only keys and the entries of the start are taken, with a report. */
+static bool is_answer(replog_status status) {
+    return status == REPLOG_OK || status == REPLOG_NOT_FOUND;
+}
+
+/* Takes the entry that a source has for this key, or else asks all stores. Without an answer, an
+ * entry of the start is taken. */
 static void fetch(struct merge *m, struct store_op op, bool is_of_start, struct buffer *value) {
+    const struct reader *from = NULL;
+    struct store_op found = op;
     replog_status status = REPLOG_DATA_LOSS;
-    for (size_t i = 0; i < m->j->n_readers && status && status != REPLOG_NOT_FOUND; i++)
-        if (is_source(m, &m->j->readers[i])) status = get(m, &m->j->readers[i], &op, value);
-    if (status && status != REPLOG_NOT_FOUND && m->start->is_sound && !is_source(m, m->start))
-        status = get(m, m->start, &op, value);
-    if (status && status != REPLOG_NOT_FOUND && m->start->is_sound &&
-        (m->section == sections || m->section == log_keys))
-        status = get_doubtful(m, &op, value);
-    m->has_failed_gets |= status && status != REPLOG_NOT_FOUND;
-    if (status == REPLOG_OK) op.value = slice_of(value);
-    if (status == REPLOG_OK || (status != REPLOG_NOT_FOUND && is_of_start)) put(m, &op);
+    for (size_t i = 0; i < m->j->n_readers && !is_answer(status); i++)
+        if (is_source(m, &m->j->readers[i])) status = answers_get(&m->j->readers[i], &found, value);
+    if (!is_answer(status) && m->start->is_sound && !is_source(m, m->start))
+        status = answers_get(m->start, &found, value);
+    if (!is_answer(status))
+        status = answers_decide(m->j, m->start, m->section->kind, &found, value, &from);
+    if (status == REPLOG_RESOURCE_EXHAUSTED) (void)error_no_memory(&m->failure, "an entry");
+    if (!status && from && from->seq < m->start->seq && m->section == log_keys &&
+        !has_log(m, op.key))
+        return;
+    bool is_earlier = m->section == catalog && from && from->seq < m->start->seq;
+    if (m->to && !status && from && m->section == catalog)
+        m->j->whole_seq = min_u64(m->j->whole_seq, from->has_ends ? from->whole_seq : UINT64_MAX);
+    m->has_doubts |= is_earlier || (from && !from->is_sound);
+    if (is_earlier || !is_answer(status))
+        m->get_cost = max_u64(m->get_cost, is_earlier ? COST_OF_EARLIER : COST_OF_CATALOG);
+    found.value = slice_of(value);
+    if (status == REPLOG_OK || (!is_answer(status) && is_of_start)) put(m, status ? &op : &found);
 }
 
 static void fetch_key(struct slice key, void *user) {
@@ -234,8 +224,11 @@ static bool fetch_range(struct merge *m, struct slice from, struct slice to) {
         if (is_source(m, r)) fetch_table_keys(m, r, &range);
         if (!r->store || is_source(m, r)) continue;
         replog_status status = begin_scan(m, r, from, to, &scan, &op, &err);
-        for (; !status; status = r->store->ops->scan_next(scan, &op, &err))
-            fetch(m, op, r == m->start, &value);
+        for (; !status; status = r->store->ops->scan_next(scan, &op, &err)) {
+            struct store_op known = op; /* no damage ends the scan of a second store */
+            if (r == m->start || m->start->is_sound || answers_get(m->start, &known, &value))
+                fetch(m, op, r == m->start, &value);
+        }
         end_scan(m, r, scan, status, &err);
         if (r != m->start || !r->is_sound || status == REPLOG_NOT_FOUND) continue;
         fetch_table_keys(m, r, &range);
@@ -269,8 +262,7 @@ static void show_key(const struct merge *m, const char *word, struct slice key,
 
 static void note_missing(struct merge *m, struct slice from, struct slice to) {
     struct buffer text = {0};
-    uint64_t catalog_cost = m->has_failed_gets ? COST_OF_CATALOG : COST_OF_GETS;
-    m->cost += m->section == catalog ? catalog_cost : COST_OF_RANGE;
+    m->cost += m->section == catalog ? max_u64(m->get_cost, COST_OF_GETS) : COST_OF_RANGE;
     if (!m->to || !m->section->what) return;
     flush(m);
     if ((m->section == log_keys || m->section == sections) &&
@@ -304,13 +296,15 @@ static bool pass_range(struct merge *m, struct buffer *at) {
             buffer_free(&key);
         }
     }
-    m->has_failed_gets = false;
+    m->get_cost = 0;
     if (m->to || m->section == catalog)
         has_source |=
             fetch_range(m, slice_of(at), end.size_bytes ? slice_of(&end) : m->section->to);
-    if (has_source &&
-        (m->start->is_sound || (m->section->is_data && m->start->risk >= COST_OF_DOUBT)))
+    if (has_source && (m->start->is_sound ||
+                       (m->section->kind >= ENTRY_OF_DATA && m->start->risk >= COST_OF_DOUBT)))
         note_missing(m, slice_of(at), slice_of(&end));
+    else if (m->section == catalog)
+        m->cost += m->get_cost;
     buffer_free(at);
     *at = end;
     return end.size_bytes == 0;
@@ -397,10 +391,15 @@ static bool has_state(const struct job *j, const struct place *s) {
     return s->has_store && !disk_has_mark(j->io->disk, s->store_dir.text, STORE_DISCARDED, NULL);
 }
 
-static struct reader *add_tables(struct job *j, const struct place *s, enum store_access access) {
+/* Sets *failure if space or memory is short, because the tables would otherwise count as lost. */
+static struct reader *add_tables(struct job *j, const struct place *s, enum store_access access,
+                                 replog_error *failure) {
     struct store *store;
     struct store_scan *scan = NULL;
-    if (j->io->open_store(j->io->ctx, s->store_dir.text, access, &store, NULL)) return NULL;
+    replog_error err;
+    replog_status status = j->io->open_store(j->io->ctx, s->store_dir.text, access, &store, &err);
+    if (status == REPLOG_RESOURCE_EXHAUSTED) *failure = err;
+    if (status != REPLOG_OK) return NULL;
     add_reader(j, store, s->store_dir.text, false);
     struct reader *r = &j->readers[j->n_readers - 1];
     if (store->ops->scan_open(store, NULL, &scan, &(uint64_t){0}, NULL)) return r;
@@ -411,23 +410,29 @@ static struct reader *add_tables(struct job *j, const struct place *s, enum stor
 
 /* The tables from before a damaged one are the safest start, because the replay repeats all later
  * changes. A table that is deleted with the list of tables goes unnoticed, unless it is large. */
-static void add_unsound_readers(struct job *j) {
+static replog_status add_unsound_readers(struct job *j, replog_error *err) {
+    replog_error failure = {0};
     struct reader *const first = j->readers + j->n_readers;
     uint64_t most_entries = 0;
     for (const struct place *s = j->sources; s < j->sources + j->n_sources; s++) {
         /* A store that opens knows which keys a damaged block may have deleted. */
         enum store_access access = s->index ? STORE_INTACT_TABLES : STORE_INTACT_BLOCKS;
-        struct reader *all = has_state(j, s) ? add_tables(j, s, access) : NULL;
+        struct reader *all = has_state(j, s) ? add_tables(j, s, access, &failure) : NULL;
         if (!all) continue;
-        struct reader *early = add_tables(j, s, STORE_EARLY_TABLES);
+        struct reader *early = add_tables(j, s, STORE_EARLY_TABLES, &failure);
         if (early) early->risk = RISK_OF_EARLY_TABLES;
+        all->lacks_table = s->lacks_table;
         all->risk =
             all->store->lacks_tables || s->lacks_table ? RISK_OF_LOST_TABLE : RISK_OF_NO_LIST;
         if (s->index && all->risk == RISK_OF_LOST_TABLE) all->risk = RISK_OF_SUBSET;
         most_entries = max_u64(most_entries, all->n_entries);
     }
     for (struct reader *r = first; r < j->readers + j->n_readers; r++)
-        if (r->n_entries < most_entries / 2) r->risk = RISK_OF_LOST_BULK;
+        if (r->n_entries < most_entries / 2) {
+            r->risk = RISK_OF_LOST_BULK;
+            r->lacks_table = true;
+        }
+    return failure.status ? error_copy(err, &failure) : REPLOG_OK;
 }
 
 replog_status state_choose(struct job *j, replog_error *err) {
@@ -442,12 +447,13 @@ replog_status state_choose(struct job *j, replog_error *err) {
     size_t n_sound = j->n_readers;
     replog_status status = choose_from(j, 1, &cost, err);
     bool is_enough = !cost && j->tail_seq >= max_u64(max_u64(j->end.seq, j->known_seq), 1);
-    if (!status && !is_enough) add_unsound_readers(j);
+    if (!status && !is_enough) status = add_unsound_readers(j, err);
     if (status == REPLOG_OK) status = choose_from(j, n_sound, &cost, err);
     j->state_seq = j->start->seq;
     j->whole_seq = j->start->has_ends ? j->start->whole_seq : j->state_seq;
     for (const struct reader *r = j->readers; r < j->readers + j->n_readers; r++)
-        if (is_exact(r, j->start, catalog, j)) j->whole_seq = min_u64(j->whole_seq, r->whole_seq);
+        if (r->is_sound && answers_fit(j, r, j->start, ENTRY_OF_CATALOG))
+            j->whole_seq = min_u64(j->whole_seq, r->whole_seq);
     if (status || j->tail_seq) return status;
     return error_set(err, REPLOG_DATA_LOSS,
                      "no store can be read, and no WAL begins at seq 1: add the directory of "
@@ -494,11 +500,12 @@ replog_status state_copy(struct job *j, replog_error *err) {
             j->start->dir, j->state_seq);
     replog_status status = merge(&(struct merge){.j = j, .start = j->start, .to = j->index}, err);
     if (status == REPLOG_OK) status = j->index->ops->write(j->index, NULL, 0, j->state_seq, err);
+    if (!status && !j->start->is_sound &&
+        !(keys_note_lost(j, false, sections->from, sections->to) &&
+          keys_note_lost(j, true, log_keys->from, log_keys->to)))
+        status = error_no_memory(err, "a key");
     if (status == REPLOG_OK) status = keys_replay(j, err);
     if (status == REPLOG_OK && j->whole_seq != j->state_seq) status = store_ends(j, err);
-    if (!status && j->start->risk >= COST_OF_DOUBT &&
-        !keys_note_lost(j, true, log_keys->from, log_keys->to))
-        status = error_no_memory(err, "a key");
     return status || !j->n_missing || !j->state_seq
                ? status
                : doubtful_complete(j, !j->start->is_sound, err);

@@ -11,7 +11,7 @@ struct hidden {
 
 /* The caller sets the first four fields, and leaves the rest zero. */
 struct readable {
-    struct store *index; /* with STORE_TO_READ or STORE_INTACT_TABLES */
+    struct store *index; /* with STORE_TO_READ or a later access */
     struct run_dir dir;  /* of its runs */
     /* Gets the entries in their order. A plain block is a run without file and bytes. */
     replog_status (*take)(void *user, const struct store_op *entry, const struct run *run,

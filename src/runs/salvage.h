@@ -9,7 +9,7 @@ struct salvage_job {
     const struct disk *disk;
     const char *old_dir;
     struct store *old;    /* its index, with STORE_TO_READ */
-    bool may_lack_tables; /* or else with STORE_INTACT_TABLES */
+    bool may_lack_tables; /* or else with a later access */
     struct store *index; /* the new one: empty, or with a whole state but no blocks of named logs */
     struct holes *holes; /* gets the places at which entries are missing */
     uint64_t kept_bytes; /* the result: the size of the runs */

@@ -8,7 +8,8 @@
 #include "base/thread.h"
 #include "store/store.h"
 
-enum { PREFIX_USER = 'd', PREFIX_LOG = 'l', PREFIX_META = 'm' };
+enum { PREFIX_USER = 'd', PREFIX_LOG = 'l', PREFIX_META = 'm', KEY_OF_APPLIED = 'a' };
+enum { SEQ_BYTES = 8 }; /* of the applied seq, and before each value */
 
 enum {
     LEVEL0_MERGE_FILES = 4,   /* from this number of files in level 0 on, RocksDB merges them */
@@ -32,6 +33,18 @@ struct garbage {
     unsigned n;
 };
 
+/* Those whose intact blocks a second store has. */
+struct damaged_tables {
+    struct damaged_table {
+        uint64_t applied_seq; /* must be the first field; 0: unknown */
+        uint64_t number;
+        struct rocks_table *table;
+    } * items;
+    size_t n, capacity;
+    uint64_t other_seq; /* the highest applied seq of intact tables and those of compactions */
+    bool has_lost_one;  /* of which nothing can be read */
+};
+
 struct store_rocksdb {
     struct store base;
     rocksdb_t *db;
@@ -42,6 +55,7 @@ struct store_rocksdb {
     rocksdb_flushoptions_t *flush_options, *start_options;
     bool is_damaged;   /* it was opened with the file STORE_DAMAGED */
     bool is_temporary; /* of rocks_open_intact: closing removes it */
+    struct damaged_tables damaged;
     uint64_t memory_bytes;
     uint64_t behind_bytes; /* above this size, the level after level 0 is behind */
     _Atomic uint64_t applied;
@@ -136,6 +150,16 @@ replog_status rocks_open_tables(const char *dir, enum store_access access, struc
 /* Returns the options of a store, which the caller destroys. Also sets *cache. */
 rocksdb_options_t *rocks_default_options(rocksdb_cache_t **cache);
 void rocks_remove_intact(const char *dir);
+
+/* ---- rocksdb_damaged.c */
+
+/* Replaces the links to the damaged tables in `dir` with copies of their intact blocks. */
+replog_status rocks_copy_damaged(const char *dir, struct damaged_tables *d, replog_error *err);
+/* Adds the copies that are newer than all other tables, which are no tables of `db` yet. */
+void rocks_add_newest(rocksdb_t *db, const char *dir, const struct damaged_tables *d, char **text);
+void rocks_close_damaged(struct damaged_tables *d);
+/* Implements the function of store_ops. */
+enum store_trace rocks_trace(struct store *s, struct store_op *entry, struct buffer *value);
 
 /* ---- rocksdb_garbage.c */
 

@@ -147,29 +147,35 @@ static rocksdb_t *repair(const char *dir, bool opens, char **text) {
     return db;
 }
 
-/* Builds and opens the store, unless `status` is an error. A compaction keeps one of two twins, and
- * needs as much space as the tables. */
-static replog_status finish(const char *dir, replog_status status, bool has_all_files,
+/* Builds and opens the store, unless `status` is an error. `damaged` is NULL if `dir` has only the
+ * tables of a range, and is otherwise taken over. A compaction keeps one of two twins, and needs as
+ * much space as the tables. */
+static replog_status finish(const char *dir, replog_status status, struct damaged_tables *damaged,
                             struct store **intact, replog_error *err) {
     char *text = NULL;
-    rocksdb_t *db = status ? NULL : repair(dir, has_all_files, &text);
+    rocksdb_t *db = status ? NULL : repair(dir, damaged, &text);
     if (db && may_have_twins(db)) {
         rocksdb_compact_range(db, NULL, 0, NULL, 0);
         if (may_have_twins(db))
             status = error_set(err, REPLOG_RESOURCE_EXHAUSTED,
                                "store: cannot merge the tables in %s: free some disk space", dir);
     }
+    if (db && !status) rocks_add_newest(db, dir, damaged, &text);
     if (db) rocksdb_close(db);
     if (text) status = rocks_fail(err, text, "collect the intact tables");
     if (status == REPLOG_OK)
         status = store_rocksdb_open(
             &(struct store_rocksdb_options){.dir = dir, .access = STORE_TO_READ}, intact, err);
     if (status != REPLOG_OK) {
+        if (damaged) rocks_close_damaged(damaged);
         rocks_remove_intact(dir);
         return status;
     }
-    rocks_of(*intact)->is_temporary = true;
-    (*intact)->lacks_tables = find_first_lost(dir) != UINT64_MAX;
+    struct store_rocksdb *r = rocks_of(*intact);
+    r->is_temporary = true;
+    if (damaged) r->damaged = *damaged;
+    r->damaged.has_lost_one |= find_first_lost(dir) != UINT64_MAX;
+    r->base.lacks_tables = r->damaged.n || r->damaged.has_lost_one;
     return REPLOG_OK;
 }
 
@@ -188,7 +194,7 @@ replog_status rocks_open_intact(struct store *s, struct slice from, struct slice
             status = link_table(r->dir, rocksdb_livefiles_name(files, i), dir.text, err);
     }
     rocksdb_livefiles_destroy(files);
-    return finish(dir.text, status, false, intact, err);
+    return finish(dir.text, status, NULL, intact, err);
 }
 
 /* Returns the tables that the store in `dir` lists, or NULL unless it has all of them. */
@@ -253,29 +259,6 @@ static replog_status find_early_end(const char *dir, const char *second, uint64_
     return status;
 }
 
-struct mending {
-    const char *dir, *second;
-    bool has_damage, has_failed;
-};
-
-static void mend_table(const char *name, void *user) {
-    struct mending *m = user;
-    const struct wal_path table = disk_path(m->dir, name), link = disk_path(m->second, name);
-    if (!rocks_is_table(name) || access(link.text, F_OK) || rocks_table_is_intact(table.text))
-        return;
-    m->has_damage = true;
-    m->has_failed |= unlink(link.text) || !rocks_table_copy_intact(table.text, link.text);
-}
-
-/* Replaces the links to damaged tables with copies of their intact blocks. */
-static replog_status mend_tables(struct mending *m, replog_error *err) {
-    const struct disk *disk = disk_posix();
-    replog_status status = disk->list(disk->ctx, m->dir, mend_table, m, err);
-    if (status || !m->has_failed) return status;
-    return error_set(err, REPLOG_RESOURCE_EXHAUSTED,
-                     "store: cannot copy a damaged table to %s: free some disk space", m->second);
-}
-
 replog_status rocks_open_tables(const char *dir, enum store_access access, struct store **intact,
                                 replog_error *err) {
     const bool is_early = access == STORE_EARLY_TABLES;
@@ -284,11 +267,10 @@ replog_status rocks_open_tables(const char *dir, enum store_access access, struc
     uint64_t end = UINT64_MAX;
     replog_status status = is_early ? find_early_end(dir, second.text, &end, err) : REPLOG_OK;
     if (status == REPLOG_OK) status = link_tables(dir, end, second.text, err);
-    struct mending m = {.dir = dir, .second = second.text};
-    if (status == REPLOG_OK && access == STORE_INTACT_BLOCKS) status = mend_tables(&m, err);
-    status = finish(second.text, status, true, intact, err);
-    if (status == REPLOG_OK) (*intact)->lacks_tables |= m.has_damage;
-    return status;
+    struct damaged_tables damaged = {0};
+    if (status == REPLOG_OK && access == STORE_INTACT_BLOCKS)
+        status = rocks_copy_damaged(second.text, &damaged, err);
+    return finish(second.text, status, &damaged, intact, err);
 }
 
 /* ---- The keys of single tables */

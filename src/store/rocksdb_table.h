@@ -5,6 +5,8 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+#include "store/trace.h"
+
 #ifdef __cplusplus
 extern "C" {
 #endif
@@ -20,11 +22,19 @@ struct rocks_key {
 void rocks_table_each(const char *path, struct rocks_key first, struct rocks_key end,
                       void (*visit)(struct rocks_key key, void *user), void *user);
 
+/* Returns NULL if the table does not open. */
+struct rocks_table *rocks_table_open(const char *path);
+void rocks_table_close(struct rocks_table *table);
 /* Reads a whole table, and returns true if all its checksums are right. */
-bool rocks_table_is_intact(const char *path);
+bool rocks_table_is_intact(struct rocks_table *table);
+/* Returns true if a flush has written the table, and no compaction. */
+bool rocks_table_is_flushed(struct rocks_table *table);
+/* Looks a key up. *value is valid until the next call, and is set only with STORE_HAS_KEY. */
+enum store_trace rocks_table_get(struct rocks_table *table, struct rocks_key key,
+                                 struct rocks_key *value);
 /* Writes the keys with a value to a new table, except those of damaged blocks, and perhaps those
  * between two that are close. Without any, it creates no file. Returns false if it cannot write. */
-bool rocks_table_copy_intact(const char *path, const char *copy_path);
+bool rocks_table_copy_intact(struct rocks_table *table, const char *copy_path);
 
 #ifdef __cplusplus
 }

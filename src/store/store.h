@@ -9,6 +9,7 @@
 
 #include "base/bytes.h"
 #include "replog/status.h"
+#include "store/trace.h"
 
 struct history_outline;
 struct store;
@@ -174,6 +175,10 @@ struct store_ops {
      * open_intact is. */
     bool (*each_table_key)(struct store *s, const struct store_range *range,
                            void (*visit)(struct slice key, void *user), void *user);
+    /* For a second store that has `lacks_tables`: looks for entry->key in the damaged tables, and
+     * returns the worst trace. Sets entry->seq and *value to the entry with the highest seq; to 0
+     * and nothing if there is none. */
+    enum store_trace (*trace)(struct store *s, struct store_op *entry, struct buffer *value);
     void (*close)(struct store *s);
 };
 
@@ -191,8 +196,8 @@ enum store_access {
     /* For one that does not open: reads a second store that has its intact tables. Entries may be
      * missing there, or back after their deletion. */
     STORE_INTACT_TABLES,
-    /* Likewise, with the intact blocks of the damaged tables, too. Their entries may count as older
-     * than those of any other table. */
+    /* Likewise, with the intact blocks of the damaged tables, too. Unless such a table is the
+     * newest one, its entries count as older than those of any other table. */
     STORE_INTACT_BLOCKS,
     /* Likewise, but only with the tables from before the first damaged one, which are an earlier
      * state. Open it second. NOT_FOUND: no table is damaged, or the earlier ones are no state. */

@@ -25,7 +25,6 @@
 #include "store/rocksdb_impl.h"
 
 enum {
-    SEQ_BYTES = 8,
     DEFAULT_WRITE_BUFFER_BYTES = 16 << 20,
     DEFAULT_BLOCK_CACHE_BYTES = 16 << 20,
     WRITE_BUFFERS = 2,
@@ -46,7 +45,7 @@ enum {
     LEVEL_HEADER = 5     /* RocksDB's InfoLogLevel::HEADER_LEVEL */
 };
 
-static const char applied_key[1] = {'a'};
+static const char applied_key[1] = {KEY_OF_APPLIED};
 
 /* ---- Writing */
 static char prefix_of(enum store_op_type type) {
@@ -498,6 +497,7 @@ static void rocks_close(struct store *s) {
     rocks_end_sinking(r);
     if (r->db) rocksdb_close(r->db);
     if (r->is_temporary) rocks_remove_intact(r->dir);
+    rocks_close_damaged(&r->damaged);
     if (r->flush_options) rocksdb_flushoptions_destroy(r->flush_options);
     if (r->start_options) rocksdb_flushoptions_destroy(r->start_options);
     if (r->durable_options) rocksdb_readoptions_destroy(r->durable_options);
@@ -678,6 +678,7 @@ replog_status store_rocksdb_open(const struct store_rocksdb_options *options, st
         .check = rocks_check,
         .open_intact = rocks_open_intact,
         .each_table_key = rocks_each_table_key,
+        .trace = rocks_trace,
         .close = rocks_close,
     };
     uint64_t write_buffer_bytes =

@@ -92,6 +92,10 @@ def cut_manifest(node: Node, share: float = 0.5) -> None:
     os.truncate(path, int(path.stat().st_size * share))
 
 
+def lose_list(node: Node) -> None:
+    pathlib.Path(node.dir, "store/CURRENT").write_bytes(b"damaged")
+
+
 def missing(result: Result) -> list[str]:
     return re.findall("^replog: missing: (.*)", result.text, re.M)
 
@@ -276,7 +280,7 @@ def test_a_store_without_its_list_of_tables_supplies_damaged_keys(t: Test) -> No
     c = filled(t, 2)
     wanted = stop(t, c)
     damage(c[1], "store/*.sst", value_of(wanted, "", b"old0500"))
-    pathlib.Path(c[2].dir, "store/CURRENT").write_bytes(b"damaged")
+    lose_list(c[2])
     (doubt,) = accept(t, *c.nodes)
     check("the proof" in doubt, doubt)
     check_whole(t, c[1], wanted)
@@ -308,7 +312,7 @@ def test_a_store_that_does_not_open_loses_only_the_keys_of_a_damaged_block(t: Te
     c.cli("truncate", "--upto", c.status()["last_seq"]).ok()
     wanted = stop(t, c)
     damage(c[1], "store/*.sst", value_of(wanted, "", b"old0500"))
-    pathlib.Path(c[1].dir, "store/CURRENT").write_bytes(b"damaged")
+    lose_list(c[1])
     check(any("the proof" in gap for gap in accept(t, c[1])), "the doubt is listed")
     start(t, c[1])
     keys = {(key, value) for key, _, value in wanted["keys of ''"]}
@@ -369,6 +373,143 @@ def test_a_store_that_lacks_a_table_supplies_damaged_keys(t: Test) -> None:
     refused = recover(t, c[1], older)
     check("may be outdated" in "".join(missing(refused)), refused)
     recover(t, c[1], older, "--accept-gaps").ok()
+    check_whole(t, c[1], wanted)
+
+
+def truncate_and_stop(t: Test, c: Cluster) -> dict[str, Any]:
+    """Leaves the keys only in the tables. Each stop writes a table."""
+    for log in ("keyed", ""):
+        seq = c.status()["last_seq"]
+        c.cli(*["--log", log] * bool(log), "truncate", "--upto", seq).ok()
+    wait(lambda: all(Logs(t, c.leader()).wal_first_seq(node) > seq for node in c.nodes), 20,
+         "all members have trimmed their WALs")
+    return stop(t, c)
+
+
+def table_of(node: Node, value: bytes) -> pathlib.Path:
+    return max(p for p in pathlib.Path(node.dir).glob("store/*.sst") if value in p.read_bytes())
+
+
+def with_changed_keys(t: Test, size: int = 3,
+                      later_tables: int = 0) -> tuple[Cluster, dict[str, Any]]:
+    """Returns stopped members, whose newer tables replace and delete keys of older ones."""
+    c = filled(t, size)
+    c.cli("--log", "keyed", "consumer", "delete", "mailer").ok()
+    truncate_and_stop(t, c)
+    for turn in range(20):  # a compaction may merge the tables of two stops
+        for _ in range(turn % 3):
+            c.start().ready()
+            stop(t, c)
+        c.start().ready()
+        for log in ("keyed", ""):
+            write(c, log, "old", 100)
+            c.cli(*["--log", log] * bool(log), "append", "--delete", f"old03{turn:02}").ok()
+        wanted = truncate_and_stop(t, c)
+        for _ in range(later_tables):
+            c.start().ready()
+            wanted = stop(t, c)
+        old, new = (value_of(wanted, "", key) for key in (b"old0700", b"old0010"))
+        if all(table_of(node, old) != table_of(node, new) for node in c.nodes):
+            return c, wanted
+    raise AssertionError("the tables are always merged")
+
+
+def check_keys(t: Test, node: Node, wanted: dict[str, Any]) -> None:
+    """Permits deleted keys, which return if no member can read their place."""
+    start(t, node)
+    for log in ("", "keyed"):
+        got = {(p.key, p.seq, p.value) for m in Logs(t, node).open("Scan", log=log) for p in m.pairs}
+        lost = sorted(key for key, *_ in set(wanted[f"keys of {log!r}"]) - got)
+        equal(lost, [], f"the lost or outdated keys of {log!r}")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("n_open", [0, 1])
+def test_stores_that_do_not_open_complete_each_other(t: Test, n_open: int) -> None:
+    """Each key stays intact on one member."""
+    c, wanted = with_changed_keys(t)
+    harms = {1: (10, 50, 500, 700), 2: (10, 90, 500), 3: (50, 90)}
+    for node in c.nodes:
+        for log in ("", "keyed"):
+            for i in harms[node.id]:
+                damage(node, "store/*.sst", value_of(wanted, log, b"old%04d" % i))
+    for node in c.nodes[n_open:]:
+        lose_list(node)
+    accept(t, *c.nodes)
+    check_keys(t, c[1], wanted)
+
+
+@pytest.mark.long
+def test_an_undamaged_place_proves_that_a_key_is_deleted(t: Test) -> None:
+    """A copy of a damaged table lacks its deletions."""
+    c, wanted = with_changed_keys(t)
+    for node, i in zip(c.nodes, (10, 50, 700)):
+        damage(node, "store/*.sst", value_of(wanted, "", b"old%04d" % i))
+        lose_list(node)
+    accept(t, *c.nodes)
+    check_whole(t, c[1], wanted)
+
+
+@pytest.mark.long
+def test_stores_that_lack_different_tables_complete_each_other(t: Test) -> None:
+    c, wanted = with_changed_keys(t)
+    for node, key in zip(c.nodes, (b"old0700", b"old0010", b"old0700")):
+        table_of(node, value_of(wanted, "", key)).unlink()
+    accept(t, *c.nodes)
+    check_keys(t, c[1], wanted)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("is_earlier", [False, True])
+def test_the_entry_of_a_log_comes_from_a_store_that_can_read_it(t: Test, is_earlier: bool) -> None:
+    c = filled(t, 3)
+    names = [f"{letter}-{random.randbytes(40).hex()}" for letter in "cmx"]
+    for i in range(300):  # the entries of the three logs lie in different blocks
+        Logs(t, c.leader()).create(f"{'fp'[i % 2]}-{random.randbytes(40).hex()}")
+    for name in names:
+        Logs(t, c.leader()).create(name)
+        write(c, name, "key", 10)
+    c.cli("--log", "keyed", "consumer", "delete", "mailer").ok()
+    wanted = truncate_and_stop(t, c)
+    if is_earlier:  # only the third member can read the first entry, which has changed since
+        rest = Cluster(t, [node.start() for node in c.nodes[:2]])
+        for name in names:
+            write(rest, name, "later", 10)
+        wanted = stop(t, rest)
+        names[1] = names[0]
+    for node, name in zip(c.nodes, names):
+        tables = b"".join(p.read_bytes() for p in pathlib.Path(node.dir).glob("store/*.sst"))
+        parts = (name[i:i + 10].encode() for i in range(10, 70))  # compression splits the name
+        damage(node, "store/*.sst", next(part for part in parts if part in tables))
+        lose_list(node)
+    accept(t, *c.nodes)
+    check_whole(t, c[1], wanted)
+
+
+@pytest.mark.parametrize("later_tables", [0, pytest.param(1, marks=pytest.mark.long)])
+def test_older_tables_hide_no_intact_key_of_a_damaged_one(t: Test, later_tables: int) -> None:
+    c, wanted = with_changed_keys(t, 1, later_tables)
+    damage(c[1], "store/*.sst", value_of(wanted, "", b"old0050"))
+    lose_list(c[1])
+    gaps = accept(t, c[1])
+    start(t, c[1])
+    got = content(Logs(t, c[1]))
+    lost = sorted(key for key, *_ in set(wanted["keys of ''"]) - set(got["keys of ''"]))
+    sound(b"old0050" in lost and len(lost) < 15, f"{lost} are lost or outdated")
+    equal(set(wanted["keys of 'keyed'"]) - set(got["keys of 'keyed'"]), set(), "other lost keys")
+    equal([gap for gap in gaps if "the proof" not in gap], [], "other gaps")
+
+
+def test_the_wal_supplies_the_damaged_keys_of_a_store_that_does_not_open(t: Test) -> None:
+    c = with_late_tables(t)[0]
+    c.start().ready()
+    write(c, "", "last", 1000)
+    stop(t, c)
+    start(t, c[1])
+    wanted = stop(t, c)
+    damage(c[1], "store/*.sst", value_of(wanted, "", b"last0500"))
+    lose_list(c[1])
+    accept(t, c[1])
     check_whole(t, c[1], wanted)
 
 

@@ -32,7 +32,9 @@ static replog_status search_index(struct leftovers *l, struct rescue *rescue,
         if (!l->failing_since_ms) l->failing_since_ms = clock_mono_ms() | 1;
         if (clock_mono_ms() < l->failing_since_ms + DAMAGE_PATIENCE_MS) return opened;
     }
-    if (opened && io->open_store(io->ctx, dir.text, STORE_INTACT_TABLES, &index, NULL))
+    /* Only the first of these needs disk space. */
+    if (opened && io->open_store(io->ctx, dir.text, STORE_INTACT_BLOCKS, &index, NULL) &&
+        io->open_store(io->ctx, dir.text, STORE_INTACT_TABLES, &index, NULL))
         return REPLOG_OK;
     replog_status status = rescue_from_index(rescue, index, runs, err);
     io->close_store(io->ctx, index);
