@@ -513,6 +513,31 @@ def test_the_wal_supplies_the_damaged_keys_of_a_store_that_does_not_open(t: Test
     check_whole(t, c[1], wanted)
 
 
+@pytest.mark.long
+def test_a_member_needs_no_recovery_for_records_in_a_table_that_it_has_set_aside(t: Test) -> None:
+    """A small run lies in a table, and the other members have lost it."""
+    c = filled(t, 3)
+    logs, values = Logs(t, c.leader()), [random.randbytes(3000) for _ in range(9)]
+    for i, value in enumerate(values):  # the block of the middle one has no other kind of entry
+        logs.create(f"small{i}", no_kv=True)
+        logs.put(f"small{i}", b"", value)
+    value = values[4]
+    write(c, "", "last", 100)
+    c.cli("--log", "keyed", "consumer", "delete", "mailer").ok()
+    wanted = truncate_and_stop(t, c)
+    other = value_of(wanted, "", b"last0050")
+    equal(table_of(c[1], value[40:60]), table_of(c[1], other), "the table with both values")
+    damage(c[1], "store/*.sst", other)
+    lose_list(c[1])
+    for node in c.nodes[1:]:
+        damage(node, "store/*.sst", value[40:60])
+    c.start()
+    wait(lambda: "blocks_rescued" in c[1].log(), 15, "the member finds the record")
+    wait(lambda: c.cli("verify").rc == 0, 15, "all members are whole", 0.3)
+    for node in c.nodes:
+        check_content(t, node, wanted)
+
+
 def test_lost_keys_of_a_named_log_follow_from_its_records(t: Test) -> None:
     c = filled(t, 1)
     c.cli("--log", "keyed", "append", "--delete", "old0501").ok()

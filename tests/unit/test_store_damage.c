@@ -249,6 +249,74 @@ static void without_their_list_the_intact_tables_have_each_key_once(void **state
     check_intact_tables();
 }
 
+/* Numbers, decimal text, hashes, and hashes after a long prefix. */
+static struct slice shaped_key(uint8_t bytes[128], unsigned shape, unsigned n) {
+    size_t prefix_bytes = shape == 3 ? 100 : 0;
+    if (shape == 0) return key_of(bytes, n);
+    if (shape == 1) return (struct slice){bytes, (size_t)snprintf((char *)bytes, 128, "k%u", n)};
+    memset(bytes, 'p', prefix_bytes);
+    put_u64(bytes + prefix_bytes, hash64(&n, sizeof n));
+    return (struct slice){bytes, prefix_bytes + 8};
+}
+
+static struct store *open_as(const char *path, enum store_access access) {
+    struct store *store = NULL;
+    const struct store_rocksdb_options options = {.dir = path, .access = access};
+    assert_int_equal(store_rocksdb_open(&options, &store, NULL), REPLOG_OK);
+    return store;
+}
+
+static void count_key(struct slice key, void *n) {
+    (void)key;
+    ++*(unsigned *)n;
+}
+
+static void check_intact_blocks(const char *path, unsigned shape) {
+    struct store *whole = open_as(path, STORE_TO_READ), *copy = open_as(path, STORE_INTACT_BLOCKS);
+    unsigned n_readable = 0, n_listed = 0;
+    for (unsigned n = 0; n < KEYS; n++) {
+        uint8_t bytes[128];
+        const struct slice key = shaped_key(bytes, shape, n);
+        bool is_readable = !whole->ops->get_log(whole, key, NULL, &(uint64_t){0}, NULL);
+        assert_int_equal(!copy->ops->get_log(copy, key, NULL, &(uint64_t){0}, NULL), is_readable);
+        n_readable += is_readable;
+    }
+    assert_in_range(n_readable, KEYS - 20, KEYS - 1);
+    assert_true(whole->ops->each_table_key(whole, &(struct store_range){.is_of_logs = true},
+                                           count_key, &n_listed));
+    assert_int_equal(n_listed, n_readable);
+    store_close(copy);
+    store_close(whole);
+}
+
+static void a_copy_of_a_table_lacks_only_the_keys_of_its_damaged_block(void **state) {
+    (void)state;
+    for (unsigned shape = 0; shape < 4; shape++) {
+        char path[TMP_DIR_BYTES], pattern[TMP_PATH_BYTES];
+        uint64_t value[VALUE_WORDS], rng = 1;
+        glob_t files;
+        tmp_dir_make(path);
+        struct store *store = open_as(path, STORE_TO_WRITE);
+        for (unsigned n = 0; n < KEYS; n++) {
+            uint8_t key[128];
+            for (int i = 0; i < VALUE_WORDS; i++) value[i] = rng = hash64(&rng, sizeof rng);
+            struct store_op op = {STORE_LOG_PUT, 1, shaped_key(key, shape, n),
+                                  .value = {(const uint8_t *)value, sizeof value}};
+            assert_int_equal(store->ops->write(store, &op, 1, 1, NULL), REPLOG_OK);
+        }
+        store_close(store);
+        tmp_dir_path(pattern, path, "*.sst");
+        assert_int_equal(glob(pattern, 0, NULL, &files), 0);
+        for (unsigned place = 1; place < PLACES - 1; place++) {
+            flip(files.gl_pathv[0], place);
+            check_intact_blocks(path, shape);
+            flip(files.gl_pathv[0], place);
+        }
+        globfree(&files);
+        tmp_dir_remove(path);
+    }
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(no_damaged_or_missing_table_makes_a_scan_wrong),
@@ -257,6 +325,7 @@ int main(void) {
         cmocka_unit_test(a_newer_format_is_no_damage_in_any_version),
         cmocka_unit_test(the_intact_tables_have_no_replaced_one),
         cmocka_unit_test(without_their_list_the_intact_tables_have_each_key_once),
+        cmocka_unit_test(a_copy_of_a_table_lacks_only_the_keys_of_its_damaged_block),
     };
     return cmocka_run_group_tests(tests, fill, finish);
 }
