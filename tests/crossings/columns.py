@@ -7,6 +7,7 @@ import shutil
 
 import archives
 import cells
+import pytest
 import record_cells
 from clocks import set_clock
 from damage import flip_runs, flip_table
@@ -15,7 +16,7 @@ from http_port import metric
 from kafka_clusters import bootstrap
 from model import Log
 from named_logs import SMALL_WAL
-from operations import LEVEL, change, waits_at
+from operations import LEVEL, change, takes_part, waits_at
 from rows import records
 from running import append
 from small_disks import MIB, SMALL, free_mib, healthy_disk, small_disk
@@ -310,6 +311,29 @@ def erase(x):
         x.stage.cli("erase").ok()
     x.each("check")
     _restart_in_turn(x)
+    x.cross()
+
+
+@pytest.mark.long
+def move_store(x):
+    """Each member in turn gets a second volume. Then the first one loses it, and leads again."""
+    x.begin()
+    x.stage.turn_over_wal()
+    for node in x.stage.c.nodes:
+        with x.traffic():
+            equal(node.stop(), 0, f"exit status of member {node.id}")
+            shutil.move(os.path.join(node.dir, "store"), volume := f"{node.dir}.second")
+            node.extra += ["--store-dir", volume]
+            takes_part(x.stage.c, node.start())
+        x.each("check")
+    node = x.stage.c[1]
+    with x.traffic():
+        node.kill()
+        shutil.rmtree(volume := f"{node.dir}.second")
+        os.mkdir(volume)
+        node.start()
+        wait(lambda: "store_filled" in node.log(), 40, "the member has copied a store", 0.3)
+        x.stage.lead(node)
     x.cross()
 
 

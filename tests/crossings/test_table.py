@@ -164,6 +164,10 @@ TABLE = {
         "default keyed user compressed keyless topic packed compacted large queue timers groups "
         "viewless committed aborted open": cells.all_clients_go_on,
     },
+    columns.move_store: {
+        "default keyed user compressed keyless topic packed compacted large queue timers groups "
+        "viewless committed aborted open": cells.all_clients_go_on,
+    },
     columns.read_at_followers: {
         "default keyed user compressed keyless topic packed compacted large queue timers groups "
         "viewless committed aborted open": cells.all_clients_go_on,
@@ -224,6 +228,7 @@ def as_test(column):
         t.crossing = Crossing(t, cells_of(column))  # so no destructor of a client waits for members
         t.crossing.run(column)
 
+    test.pytestmark = getattr(column, "pytestmark", [])
     return test
 
 
