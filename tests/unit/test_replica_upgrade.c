@@ -8,6 +8,7 @@
 
 #include "base/hash.h"
 #include "replica_world.h"
+#include "record/block_parts.h"
 #include "record/levels.h"
 
 static void install(struct world *w, uint64_t id, uint32_t level) {
@@ -270,6 +271,50 @@ static void a_new_member_must_support_the_level(void **state) {
     world_free(w);
 }
 
+/* Appends one record in each of n parts. */
+static replog_status append_parts(struct world *w, unsigned n) {
+    struct core_event event = {.type = CORE_EV_APPEND, .append = {.ack = ACK_QUORUM}};
+    struct parts_builder parts = {.is_wide = true};
+    struct block_builder one;
+    block_begin(&one);
+    assert_int_equal(block_add(&one, REPLOG_OP_PUT, (struct slice){0}, slice_of_text("v"), NULL),
+                     REPLOG_OK);
+    const struct part part = {
+        .n_records = 1,
+        .records = {one.blob->data + BLOCK_HEADER_BYTES, one.blob->size_bytes - BLOCK_HEADER_BYTES},
+        .log = slice_of_text("a")};
+    block_begin(&parts.block);
+    while (n-- > 0) parts_add(&parts, &part);
+    event.append.block = parts_finish(&parts, NULL, &event.append.n_records, &event.append.flags);
+    replog_status status = world_wait(w, world_post(w, world_leader(w, 10000), event), 10000);
+    blob_unref(event.append.block);
+    parts_builder_free(&parts);
+    block_builder_free(&one);
+    return status;
+}
+
+static void a_block_has_many_parts_only_after_the_upgrade(void **state) {
+    (void)state;
+    struct world *w = world_new(3, 1);
+    const struct core_event creation = {
+        .type = CORE_EV_LOG,
+        .log = {.name = "a", .record = &(struct log_record){.change = LOG_CREATE}}};
+    w->sim->first_level = LEVEL_FLOOR;
+    world_start_all(w);
+    assert_int_equal(world_wait(w, world_post(w, world_leader(w, 10000), creation), 10000),
+                     REPLOG_OK);
+    assert_int_equal(append_parts(w, REPLOG_MAX_PARTS), REPLOG_OK);
+    assert_int_equal(append_parts(w, REPLOG_MAX_PARTS + 1), REPLOG_INVALID_ARGUMENT);
+    assert_int_equal(upgrade(w, LEVEL_WIDE_BLOCKS, false), REPLOG_OK);
+    assert_int_equal(append_parts(w, PART_MAX_PLAIN), REPLOG_OK);
+    for (uint64_t id = 1; id <= w->n; id++) {
+        world_crash(w, id);
+        world_start(w, id);
+        assert_true(world_settle(w, 10000));
+    }
+    world_free(w);
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_new_cluster_has_the_highest_level_of_all_its_members),
@@ -279,6 +324,7 @@ int main(void) {
         cmocka_unit_test(only_an_upgrade_of_all_members_raises_the_level),
         cmocka_unit_test(a_member_that_was_downgraded_while_absent_can_return),
         cmocka_unit_test(a_program_that_is_too_old_refuses_the_directory),
+        cmocka_unit_test(a_block_has_many_parts_only_after_the_upgrade),
         cmocka_unit_test(a_new_member_must_support_the_level)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
