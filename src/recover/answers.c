@@ -49,7 +49,8 @@ static struct answer ask(const struct reader *r, bool is_key, struct store_op *o
                                  : STORE_IS_ELSEWHERE;
     bool is_same = !a.status && other.seq == op->seq &&
                    !slice_compare(slice_of(value), slice_of(&other_value));
-    if (trace) a.doubt = trace == STORE_HAS_KEY && !is_same ? HAS_TWO_VALUES : MAY_BE_DELETED;
+    bool conflicts = a.status ? trace == STORE_HAS_KEY : trace >= STORE_HAS_OLD_KEY && !is_same;
+    if (trace) a.doubt = conflicts ? HAS_TWO_VALUES : MAY_BE_DELETED;
     if (trace == STORE_CANNOT_READ || r->lacks_table) a.doubt = CANNOT_READ;
     if (is_key && !a.status && other.seq > op->seq) {
         op->seq = other.seq;
@@ -94,7 +95,7 @@ replog_status answers_decide(const struct job *j, const struct reader *start, en
         /* A sound state takes no entry that may be outdated, except for a key. */
         bool is_usable = is_key || !start->is_sound || a.doubt < HAS_TWO_VALUES;
         if (a.status == REPLOG_OK && is_usable && is_better(&a, &with)) with = a;
-        if (a.status == REPLOG_NOT_FOUND && a.doubt < CANNOT_READ &&
+        if (a.status == REPLOG_NOT_FOUND && a.doubt < HAS_TWO_VALUES &&
             (!without || r->seq > without->seq))
             without = r;
     }

@@ -230,9 +230,9 @@ static bool fetch_range(struct merge *m, struct slice from, struct slice to) {
                 fetch(m, op, r == m->start, &value);
         }
         end_scan(m, r, scan, status, &err);
-        if (r != m->start || !r->is_sound || status == REPLOG_NOT_FOUND) continue;
+        if (!r->is_sound || status == REPLOG_NOT_FOUND) continue;
         fetch_table_keys(m, r, &range);
-        is_start_hidden = true;
+        is_start_hidden |= r == m->start;
     }
     buffer_free(&value);
     return is_start_hidden;
@@ -420,11 +420,15 @@ static replog_status add_unsound_readers(struct job *j, replog_error *err) {
         struct reader *all = has_state(j, s) ? add_tables(j, s, access, &failure) : NULL;
         if (!all) continue;
         struct reader *early = add_tables(j, s, STORE_EARLY_TABLES, &failure);
-        if (early) early->risk = RISK_OF_EARLY_TABLES;
         all->lacks_table = s->lacks_table;
         all->risk =
             all->store->lacks_tables || s->lacks_table ? RISK_OF_LOST_TABLE : RISK_OF_NO_LIST;
         if (s->index && all->risk == RISK_OF_LOST_TABLE) all->risk = RISK_OF_SUBSET;
+        if (early) {
+            early->lacks_table = s->lacks_table;
+            /* Of two with copies of damaged tables, the earlier one gets deletions from the WAL. */
+            early->risk = early->store->lacks_tables ? all->risk++ : RISK_OF_EARLY_TABLES;
+        }
         most_entries = max_u64(most_entries, all->n_entries);
     }
     for (struct reader *r = first; r < j->readers + j->n_readers; r++)
@@ -500,9 +504,11 @@ replog_status state_copy(struct job *j, replog_error *err) {
             j->start->dir, j->state_seq);
     replog_status status = merge(&(struct merge){.j = j, .start = j->start, .to = j->index}, err);
     if (status == REPLOG_OK) status = j->index->ops->write(j->index, NULL, 0, j->state_seq, err);
-    if (!status && !j->start->is_sound &&
-        !(keys_note_lost(j, false, sections->from, sections->to) &&
-          keys_note_lost(j, true, log_keys->from, log_keys->to)))
+    if (!status && !j->start->is_sound && !keys_note_lost(j, false, sections->from, sections->to))
+        status = error_no_memory(err, "a key");
+    /* After a gap in a log, its records would bring deleted keys back. So only damage counts. */
+    if (!status && j->start->risk >= COST_OF_DOUBT &&
+        !keys_note_lost(j, true, log_keys->from, log_keys->to))
         status = error_no_memory(err, "a key");
     if (status == REPLOG_OK) status = keys_replay(j, err);
     if (status == REPLOG_OK && j->whole_seq != j->state_seq) status = store_ends(j, err);

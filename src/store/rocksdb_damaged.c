@@ -38,6 +38,8 @@ static void check_table(const char *name, void *user) {
     /* A compaction moves the applied seq without the other entries of its time. */
     if (is_intact || (table && !rocks_table_is_flushed(table)))
         d->other_seq = max_u64(d->other_seq, seq);
+    if (is_intact && rocks_table_deletes(table))
+        d->deleting_seq = min_u64(d->deleting_seq, rocks_table_is_flushed(table) ? seq : 0);
     d->has_lost_one |= !table;
     if (!is_intact) s->has_failed |= unlink(path.text) || !ARRAY_GROW(d->items, d->n, d->capacity);
     if (table && !is_intact && !s->has_failed)
@@ -54,11 +56,18 @@ static struct wal_path copy_path(const char *dir, const struct damaged_tables *d
     return disk_path(dir, name);
 }
 
-replog_status rocks_copy_damaged(const char *dir, struct damaged_tables *d, replog_error *err) {
+replog_status rocks_copy_damaged(const char *dir, bool omits_newest, struct damaged_tables *d,
+                                 replog_error *err) {
     const struct disk *disk = disk_posix();
     struct search s = {.dir = dir, .d = d};
+    d->deleting_seq = UINT64_MAX;
     replog_status status = disk->list(disk->ctx, dir, check_table, &s, err);
     if (d->n) qsort(d->items, d->n, sizeof *d->items, array_compare_u64);
+    size_t n_all = d->n;
+    while (omits_newest && d->n && d->items[d->n - 1].applied_seq > d->other_seq)
+        rocks_table_close(d->items[--d->n].table);
+    if (!status && omits_newest && d->n == n_all)
+        status = error_set(err, REPLOG_NOT_FOUND, "store: %s has no earlier state", dir);
     for (size_t i = 0; !status && !s.has_failed && i < d->n; i++)
         s.has_failed = !rocks_table_copy_intact(d->items[i].table, copy_path(dir, d, i).text);
     if (status || !s.has_failed) return status;
@@ -82,6 +91,12 @@ void rocks_close_damaged(struct damaged_tables *d) {
     free(d->items);
 }
 
+/* The tables of flushes are newer than those of compactions. */
+static bool precedes_deletions(const struct damaged_tables *d, const struct damaged_table *t) {
+    return t->applied_seq < d->deleting_seq &&
+           (t->applied_seq || !rocks_table_is_flushed(t->table));
+}
+
 enum store_trace rocks_trace(struct store *s, struct store_op *entry, struct buffer *value) {
     const struct damaged_tables *d = &rocks_of(s)->damaged;
     struct buffer key = {0};
@@ -94,6 +109,8 @@ enum store_trace rocks_trace(struct store *s, struct store_op *entry, struct buf
         struct rocks_key found = {0};
         enum store_trace trace = rocks_table_get(
             d->items[i].table, (struct rocks_key){(const char *)key.data, key.size_bytes}, &found);
+        if (trace == STORE_HAS_KEY && precedes_deletions(d, &d->items[i]))
+            trace = STORE_HAS_OLD_KEY;
         if (trace > worst) worst = trace;
         const uint8_t *bytes = (const uint8_t *)found.data;
         if (found.size_bytes < SEQ_BYTES || get_u64(bytes) < entry->seq) continue;

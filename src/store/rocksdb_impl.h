@@ -41,8 +41,9 @@ struct damaged_tables {
         struct rocks_table *table;
     } * items;
     size_t n, capacity;
-    uint64_t other_seq; /* the highest applied seq of intact tables and those of compactions */
-    bool has_lost_one;  /* of which nothing can be read */
+    uint64_t other_seq;    /* the highest applied seq of intact tables and those of compactions */
+    uint64_t deleting_seq; /* the lowest one of intact tables with deletions; 0: unknown */
+    bool has_lost_one;     /* of which nothing can be read */
 };
 
 struct store_rocksdb {
@@ -153,8 +154,10 @@ void rocks_remove_intact(const char *dir);
 
 /* ---- rocksdb_damaged.c */
 
-/* Replaces the links to the damaged tables in `dir` with copies of their intact blocks. */
-replog_status rocks_copy_damaged(const char *dir, struct damaged_tables *d, replog_error *err);
+/* Replaces the links to the damaged tables in `dir` with copies of their intact blocks. With
+ * omits_newest, those that are newer than all other tables get none; NOT_FOUND: there are none. */
+replog_status rocks_copy_damaged(const char *dir, bool omits_newest, struct damaged_tables *d,
+                                 replog_error *err);
 /* Adds the copies that are newer than all other tables, which are no tables of `db` yet. */
 void rocks_add_newest(rocksdb_t *db, const char *dir, const struct damaged_tables *d, char **text);
 void rocks_close_damaged(struct damaged_tables *d);

@@ -266,10 +266,10 @@ replog_status rocks_open_tables(const char *dir, enum store_access access, struc
     const struct wal_path second = is_early ? disk_path(all.text, "early") : all;
     uint64_t end = UINT64_MAX;
     replog_status status = is_early ? find_early_end(dir, second.text, &end, err) : REPLOG_OK;
-    if (status == REPLOG_OK) status = link_tables(dir, end, second.text, err);
+    bool copies = access == STORE_INTACT_BLOCKS || (is_early && status == REPLOG_NOT_FOUND);
+    if (copies || !status) status = link_tables(dir, copies ? UINT64_MAX : end, second.text, err);
     struct damaged_tables damaged = {0};
-    if (status == REPLOG_OK && access == STORE_INTACT_BLOCKS)
-        status = rocks_copy_damaged(second.text, &damaged, err);
+    if (copies && !status) status = rocks_copy_damaged(second.text, is_early, &damaged, err);
     return finish(second.text, status, &damaged, intact, err);
 }
 

@@ -1,6 +1,6 @@
 #include "store/rocksdb_table.h"
 
-#include <algorithm>
+#include <functional>
 #include <memory>
 #include <string>
 
@@ -18,9 +18,8 @@ iterator seek(rocksdb::SstFileReader &table, const rocksdb::Slice &key) {
     return it;
 }
 
-// Returns the mean of two keys, which count as fractions.
-std::string middle(std::string low, std::string high) {
-    const size_t n = std::max(low.size(), high.size()) + 1;
+// Returns the mean of two keys, which count as fractions of n bytes.
+std::string middle(std::string low, std::string high, size_t n) {
     unsigned carry = 0;
     low.resize(n);
     high.resize(n);
@@ -37,43 +36,61 @@ std::string middle(std::string low, std::string high) {
     return low;
 }
 
-// A walk backwards fails before it returns the first key after a damaged block. Returns that key,
-// given one before the damage and the last one of the walk; or else the latter.
-std::string key_before(rocksdb::SstFileReader &table, std::string low, const std::string &walked) {
-    constexpr unsigned most_seeks = 128;
-    const std::string before = low;
-    std::string high = walked;
-    for (unsigned i = 0; i < most_seeks; i++) {
-        const std::string key = middle(low, high);
-        const iterator it = seek(table, key);
-        const bool is_after = it->Valid() && it->key().compare(before) > 0;
-        if (is_after && it->key().compare(walked) < 0) return it->key().ToString();
-        (is_after ? high : low) = key;
+// Returns the first key up to `high` at which a seek no longer meets the damage at `low`. No call
+// lists the blocks, so it bisects. The text of an error identifies the damaged block.
+std::string pass_damage(rocksdb::SstFileReader &table, std::string low, std::string high,
+                        const rocksdb::Status &damage) {
+    constexpr size_t precise_bytes = 64, most_failures = 4; // a bad sector may take seconds
+    const std::string text = damage.ToString(), first = low;
+    size_t n_failures = 0;
+    for (size_t n = precise_bytes; n > 0;) {
+        for (std::string key;
+             n_failures < most_failures && (key = middle(low, high, n)) > low && key < high;) {
+            const rocksdb::Status status = seek(table, key)->status();
+            const bool is_bad_sector = !damage.IsCorruption() && !status.ok();
+            n_failures += is_bad_sector ? 1 : 0;
+            (is_bad_sector || status.ToString() == text ? low : high) = key;
+        }
+        // The bisection may have passed longer keys. A walk backwards finds all but the first.
+        const iterator it(table.NewIterator(rocksdb::ReadOptions()));
+        n = 0;
+        for (it->SeekForPrev(high); it->Valid() && it->key().compare(first) > 0; it->Prev()) {
+            if (it->key() == high) continue;
+            high = it->key().ToString();
+            n = high.size() + precise_bytes;
+        }
     }
-    return walked;
+    return high;
+}
+
+// Passes the readable entries from `low` on and before `end` in their order, while visit returns
+// true. Returns false otherwise.
+bool walk(rocksdb::SstFileReader &table, std::string low, const std::string &end,
+          const std::function<bool(const rocksdb::Iterator &)> &visit) {
+    // A disk that returns other bytes for each read would never let the damaged blocks end.
+    constexpr unsigned most_damaged = 1 << 14;
+    for (unsigned n_damaged = 0; low < end && n_damaged < most_damaged; n_damaged++) {
+        const iterator it = seek(table, low);
+        for (; it->Valid() && it->key().compare(end) < 0; it->Next()) {
+            if (!visit(*it)) return false;
+            low.assign(it->key().data(), it->key().size()).push_back('\0');
+            n_damaged = 0;
+        }
+        low = it->status().ok() ? end : pass_damage(table, low, end, it->status());
+    }
+    return true;
 }
 } // namespace
 
 void rocks_table_each(const char *path, rocks_key first, rocks_key end,
                       void (*visit)(rocks_key key, void *user), void *user) try {
-    const rocksdb::Slice from(first.data, first.size_bytes), to(end.data, end.size_bytes);
     rocksdb::SstFileReader table{rocksdb::Options()};
     if (!table.Open(path).ok()) return;
-    std::string last = from.ToString(), walked = to.ToString();
-    iterator it = seek(table, from);
-    for (; it->Valid() && it->key().compare(to) < 0; it->Next()) {
-        last = it->key().ToString();
-        visit({last.data(), last.size()}, user);
-    }
-    if (it->status().ok()) return;
-    it.reset(table.NewIterator(rocksdb::ReadOptions()));
-    for (it->SeekForPrev(to); it->Valid() && it->key().compare(from) >= 0; it->Prev()) {
-        walked = it->key().ToString();
-        if (it->key() != to) visit({walked.data(), walked.size()}, user);
-    }
-    if (!it->status().IsCorruption()) return; // a bad sector may take seconds for each seek
-    const std::string key = key_before(table, last, walked);
-    if (key != walked) visit({key.data(), key.size()}, user);
+    (void)walk(table, {first.data, first.size_bytes}, {end.data, end.size_bytes},
+               [&](const rocksdb::Iterator &it) {
+                   visit({it.key().data(), it.key().size()}, user);
+                   return true;
+               });
 } catch (...) {
     return;
 }
@@ -108,12 +125,19 @@ bool rocks_table_is_flushed(rocks_table *table) {
     return table->reader.GetTableProperties()->oldest_key_time != 0;
 }
 
+bool rocks_table_deletes(rocks_table *table) {
+    const auto properties = table->reader.GetTableProperties();
+    return properties->num_deletions + properties->num_range_deletions > 0;
+}
+
 store_trace rocks_table_get(rocks_table *table, rocks_key key, rocks_key *value) try {
     const rocksdb::Slice wanted(key.data, key.size_bytes);
-    if (wanted.compare(table->first_key) < 0) return STORE_IS_ELSEWHERE;
+    // An iterator shows no deletions, so they may lie before or after all its keys.
+    const store_trace outside = rocks_table_deletes(table) ? STORE_SPANS_KEY : STORE_IS_ELSEWHERE;
+    if (wanted.compare(table->first_key) < 0) return outside;
     const iterator it = seek(table->reader, wanted);
     if (!it->status().ok()) return STORE_CANNOT_READ;
-    if (!it->Valid()) return STORE_IS_ELSEWHERE;
+    if (!it->Valid()) return outside;
     if (it->key() != wanted) return STORE_SPANS_KEY;
     table->value = it->value().ToString();
     *value = {table->value.data(), table->value.size()};
@@ -134,47 +158,19 @@ struct default_family final : rocksdb::ColumnFamilyHandle {
         return rocksdb::BytewiseComparator();
     }
 };
-
-// Returns an iterator at the first readable key after the damage that follows `last`, or none.
-// Seeks ever further, because no call lists the blocks, and then walks back.
-iterator pass_damage(rocksdb::SstFileReader &table, const std::string &last) {
-    constexpr size_t longest_prefix = 64;
-    iterator it;
-    const std::string from = last + '\0';
-    for (size_t n = std::min(from.size(), longest_prefix); n > 0 && !it; n--) {
-        const unsigned byte = static_cast<unsigned char>(from[n - 1]);
-        for (unsigned step = 1; byte + step / 2 < 255 && !it; step *= 2) {
-            it =
-                seek(table, from.substr(0, n - 1) + static_cast<char>(std::min(byte + step, 255U)));
-            if (!it->status().ok()) it.reset();
-        }
-    }
-    if (!it) return nullptr;
-    std::string walked(longest_prefix, '\xff');
-    if (!it->Valid()) it->SeekToLast();
-    for (; it->Valid() && it->key().compare(last) > 0; it->Prev()) walked = it->key().ToString();
-    return seek(table, it->status().ok() ? walked : key_before(table, last, walked));
-}
 } // namespace
 
 bool rocks_table_copy_intact(rocks_table *damaged, const char *copy_path) try {
     rocksdb::Options options;
     options.compression = rocksdb::kNoCompression;
-    rocksdb::SstFileReader &table = damaged->reader;
     default_family family;
     rocksdb::SstFileWriter copy{rocksdb::EnvOptions(), options, &family};
-    std::string last; // no key is empty
-    iterator it(table.NewIterator(rocksdb::ReadOptions()));
-    for (it->SeekToFirst(); it;) {
-        for (; it->Valid(); it->Next()) {
-            if (last.empty() && !copy.Open(copy_path).ok()) return false;
-            if (!copy.Put(it->key(), it->value()).ok()) return false;
-            last = it->key().ToString();
-        }
-        it = it->status().ok() ? nullptr : pass_damage(table, last);
-        if (it && !it->Valid()) break;
-    }
-    return last.empty() || copy.Finish().ok();
+    bool is_open = false;
+    const auto put = [&](const rocksdb::Iterator &it) {
+        is_open = is_open || copy.Open(copy_path).ok();
+        return is_open && copy.Put(it.key(), it.value()).ok();
+    };
+    return walk(damaged->reader, "", "\xff", put) && (!is_open || copy.Finish().ok());
 } catch (...) {
     return false;
 }

@@ -16,9 +16,8 @@ struct rocks_key {
     size_t size_bytes;
 };
 
-/* Passes the keys with a value from `first` on and before `end`, in no order, and perhaps twice.
- * Leaves out those from the first to the last damaged block of that range, and all of them if the
- * table does not open or memory runs out. */
+/* Passes the keys with a value from `first` on and before `end`. Leaves out those of damaged
+ * blocks, perhaps one after a bad sector, and all if the table does not open or memory runs out. */
 void rocks_table_each(const char *path, struct rocks_key first, struct rocks_key end,
                       void (*visit)(struct rocks_key key, void *user), void *user);
 
@@ -29,11 +28,12 @@ void rocks_table_close(struct rocks_table *table);
 bool rocks_table_is_intact(struct rocks_table *table);
 /* Returns true if a flush has written the table, and no compaction. */
 bool rocks_table_is_flushed(struct rocks_table *table);
+bool rocks_table_deletes(struct rocks_table *table);
 /* Looks a key up. *value is valid until the next call, and is set only with STORE_HAS_KEY. */
 enum store_trace rocks_table_get(struct rocks_table *table, struct rocks_key key,
                                  struct rocks_key *value);
-/* Writes the keys with a value to a new table, except those of damaged blocks, and perhaps those
- * between two that are close. Without any, it creates no file. Returns false if it cannot write. */
+/* Writes those keys to a new table. Without any, it creates no file. Returns false if it cannot
+ * write. */
 bool rocks_table_copy_intact(struct rocks_table *table, const char *copy_path);
 
 #ifdef __cplusplus

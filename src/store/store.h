@@ -200,7 +200,8 @@ enum store_access {
      * newest one, its entries count as older than those of any other table. */
     STORE_INTACT_BLOCKS,
     /* Likewise, but only with the tables from before the first damaged one, which are an earlier
-     * state. Open it second. NOT_FOUND: no table is damaged, or the earlier ones are no state. */
+     * state. Failing that, it is STORE_INTACT_BLOCKS without the newest tables, if these are
+     * damaged. Open it second. NOT_FOUND: neither exists. */
     STORE_EARLY_TABLES
 };
 

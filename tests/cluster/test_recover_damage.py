@@ -1,6 +1,7 @@
 """Tests `replog recover` with damaged directories."""
 
 import hashlib
+import json
 import os
 import pathlib
 import random
@@ -418,7 +419,8 @@ def check_keys(t: Test, node: Node, wanted: dict[str, Any]) -> None:
     """Permits deleted keys, which return if no member can read their place."""
     start(t, node)
     for log in ("", "keyed"):
-        got = {(p.key, p.seq, p.value) for m in Logs(t, node).open("Scan", log=log) for p in m.pairs}
+        scan = Logs(t, node).open("Scan", log=log)
+        got = {(p.key, p.seq, p.value) for m in scan for p in m.pairs}
         lost = sorted(key for key, *_ in set(wanted[f"keys of {log!r}"]) - got)
         equal(lost, [], f"the lost or outdated keys of {log!r}")
 
@@ -536,6 +538,86 @@ def test_a_member_needs_no_recovery_for_records_in_a_table_that_it_has_set_aside
     wait(lambda: c.cli("verify").rc == 0, 15, "all members are whole", 0.3)
     for node in c.nodes:
         check_content(t, node, wanted)
+
+
+def test_the_wal_repeats_the_deletions_of_a_damaged_newest_table(t: Test) -> None:
+    c = filled(t, 1)
+    c.cli("--log", "keyed", "consumer", "delete", "mailer").ok()
+    for turn in range(20):  # a compaction may merge the tables of two stops
+        c.cli("log", "create", "gone").ok()
+        c.cli("--log", "gone", "append", "key", "value").ok()
+        truncate_and_stop(t, c)
+        c.start().ready()
+        c.cli("log", "delete", "gone").ok()
+        write(c, "", f"late{turn}-", 100)
+        wanted = stop(t, c)
+        late, old = (value_of(wanted, "", key) for key in (b"late%d-0050" % turn, b"old0500"))
+        if table_of(c[1], old) != table_of(c[1], late):
+            break
+        check(turn < 19, "the tables are not always merged")
+        c.start().ready()
+    for value in (late, old):
+        damage(c[1], "store/*.sst", value)
+    lose_list(c[1])
+    accept(t, c[1])
+    start(t, c[1])
+    equal(content(Logs(t, c[1]))["logs"], wanted["logs"], "the logs")
+
+
+def test_a_gap_brings_no_deleted_key_back_into_intact_tables(t: Test) -> None:
+    c = filled(t, 1)
+    c.cli("--log", "keyed", "append", key := "THE-DELETED-KEY", "v").ok()
+    write(c, "keyed", "before", 400)  # the deletion lies in another run
+    lines = [{"op": "DELETE", "key": key}, {"key": "large", "value": random.randbytes(5000).hex()}]
+    c.cli("--log", "keyed", "append", "--file", "-", "--format", "json", "--batch", 2,
+          "--whole-batches", stdin="\n".join(map(json.dumps, lines)).encode()).ok()
+    carry(Logs(t, c[1]), c[1], c.status()["last_seq"])
+    c.stop()
+    path = max(p for p in run_files(c[1]) if key.encode() in p.read_bytes())
+    flip(path, path.read_bytes().rindex(key.encode()))
+    lose_list(c[1])
+    check(any("log keyed, offsets" in gap for gap in accept(t, c[1])), "the deletion is lost")
+    start(t, c[1]).cli("--log", "keyed", "get", key).fails("NOT_FOUND")
+
+
+@pytest.mark.long
+def test_an_earlier_store_supplies_the_keys_after_its_own_damage(t: Test) -> None:
+    c = filled(t, 1)
+    c.cli("--log", "keyed", "consumer", "delete", "mailer").ok()
+    truncate_and_stop(t, c)
+    earlier = t.node(1, "earlier")
+    shutil.copytree(c[1].dir, earlier.dir, dirs_exist_ok=True)
+    c.start().ready()
+    write(c, "", "late", 100)
+    wanted = truncate_and_stop(t, c)
+    for node, key in (earlier, b"old0100"), (c[1], b"old0050"), (c[1], b"old0800"):
+        damage(node, "store/*.sst", value_of(wanted, "", key))
+    lose_list(c[1])
+    accept(t, c[1], earlier)
+    check_keys(t, c[1], wanted)
+
+
+@pytest.mark.long
+def test_a_deletion_after_the_last_value_of_a_damaged_table_holds(t: Test) -> None:
+    c = filled(t, 2)
+    c.cli("--log", "keyed", "consumer", "delete", "mailer").ok()
+    for turn in range(20):  # a compaction may merge the tables of two stops
+        c.cli("user", "set", "gone", stdin=b"secret").ok()
+        truncate_and_stop(t, c)
+        c.start().ready()
+        c.cli("user", "delete", "gone").ok()
+        write(c, "", f"late{turn}-", 100)
+        wanted = truncate_and_stop(t, c)
+        late, old = (value_of(wanted, "", key) for key in (b"late%d-0050" % turn, b"old0500"))
+        if table_of(c[1], old) != table_of(c[1], late):
+            break
+        check(turn < 19, "the tables are not always merged")
+        c.start().ready()
+    damage(c[1], "store/*.sst", late)
+    for node in c.nodes:
+        lose_list(node)
+    accept(t, *c.nodes)
+    equal(check_whole(t, c[1], wanted).cli("user", "list").ok().json, [], "the users")
 
 
 def test_lost_keys_of_a_named_log_follow_from_its_records(t: Test) -> None:

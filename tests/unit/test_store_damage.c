@@ -271,25 +271,30 @@ static void count_key(struct slice key, void *n) {
     ++*(unsigned *)n;
 }
 
-static void check_intact_blocks(const char *path, unsigned shape) {
-    struct store *whole = open_as(path, STORE_TO_READ), *copy = open_as(path, STORE_INTACT_BLOCKS);
-    unsigned n_readable = 0, n_listed = 0;
+static bool has_key(struct store *store, unsigned shape, unsigned n) {
+    uint8_t bytes[128];
+    return !store->ops->get_log(store, shaped_key(bytes, shape, n), NULL, &(uint64_t){0}, NULL);
+}
+
+/* The store itself does not open if its first block is damaged. */
+static void check_intact_blocks(const char *path, unsigned shape, bool opens) {
+    struct store *whole = opens ? open_as(path, STORE_TO_READ) : NULL;
+    struct store *copy = open_as(path, STORE_INTACT_BLOCKS);
+    unsigned n_copied = 0, n_listed = 0;
     for (unsigned n = 0; n < KEYS; n++) {
-        uint8_t bytes[128];
-        const struct slice key = shaped_key(bytes, shape, n);
-        bool is_readable = !whole->ops->get_log(whole, key, NULL, &(uint64_t){0}, NULL);
-        assert_int_equal(!copy->ops->get_log(copy, key, NULL, &(uint64_t){0}, NULL), is_readable);
-        n_readable += is_readable;
+        n_copied += has_key(copy, shape, n);
+        if (whole) assert_int_equal(has_key(copy, shape, n), has_key(whole, shape, n));
     }
-    assert_in_range(n_readable, KEYS - 20, KEYS - 1);
+    assert_in_range(n_copied, KEYS - 2 * 8, KEYS - 2); /* a block has up to eight */
+    store_close(copy);
+    if (!whole) return;
     assert_true(whole->ops->each_table_key(whole, &(struct store_range){.is_of_logs = true},
                                            count_key, &n_listed));
-    assert_int_equal(n_listed, n_readable);
-    store_close(copy);
+    assert_int_equal(n_listed, n_copied);
     store_close(whole);
 }
 
-static void a_copy_of_a_table_lacks_only_the_keys_of_its_damaged_block(void **state) {
+static void a_copy_of_a_table_lacks_only_the_keys_of_its_damaged_blocks(void **state) {
     (void)state;
     for (unsigned shape = 0; shape < 4; shape++) {
         char path[TMP_DIR_BYTES], pattern[TMP_PATH_BYTES];
@@ -307,9 +312,12 @@ static void a_copy_of_a_table_lacks_only_the_keys_of_its_damaged_block(void **st
         store_close(store);
         tmp_dir_path(pattern, path, "*.sst");
         assert_int_equal(glob(pattern, 0, NULL, &files), 0);
-        for (unsigned place = 1; place < PLACES - 1; place++) {
+        for (unsigned place = 0; place < PLACES - 1; place++) {
+            unsigned other = (place + 5) % (PLACES - 1);
             flip(files.gl_pathv[0], place);
-            check_intact_blocks(path, shape);
+            flip(files.gl_pathv[0], other);
+            check_intact_blocks(path, shape, place && other);
+            flip(files.gl_pathv[0], other);
             flip(files.gl_pathv[0], place);
         }
         globfree(&files);
@@ -325,7 +333,7 @@ int main(void) {
         cmocka_unit_test(a_newer_format_is_no_damage_in_any_version),
         cmocka_unit_test(the_intact_tables_have_no_replaced_one),
         cmocka_unit_test(without_their_list_the_intact_tables_have_each_key_once),
-        cmocka_unit_test(a_copy_of_a_table_lacks_only_the_keys_of_its_damaged_block),
+        cmocka_unit_test(a_copy_of_a_table_lacks_only_the_keys_of_its_damaged_blocks),
     };
     return cmocka_run_group_tests(tests, fill, finish);
 }
