@@ -15,7 +15,7 @@ const char help_truncate[] =
     "\n"
     "Requests that the log is dropped up to and including SEQ. The request persists:\n"
     "it is carried out when the stores of all members hold the log up to there.\n"
-    "A named log drops only whole batches.\n"
+    "A named log drops only whole batches. A compacted topic keeps the last record of each key.\n"
     "\n"
     "If standard input and standard error are a terminal, asks before it drops records\n"
     "that a consumer has not read, or more than half of the records in the log.\n"
