@@ -20,6 +20,7 @@
 
 #include "base/error.h"
 #include "disk/disk_posix.h"
+#include "disk/store_link.h"
 #include "replica/repair/aside.h"
 
 #define LEAVES  "set-aside.tmp" /* the other files move into it */
@@ -56,7 +57,8 @@ static bool is_part_of_store(const char *dir_name) {
            strcmp(dir_name, STORE_INTACT_DIR) == 0;
 }
 
-/* Visits the files of a directory, and the subdirectories of a store. Returns an errno, or 0. */
+/* Visits the files of a directory, and the subdirectories of a store. Its owner stays. Returns an
+ * errno, or 0. */
 static int visit(int parent_fd, const char *path, visitor *fn, void *user) {
     int errnum = 0, fd = openat(parent_fd, path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (fd < 0) return errno;
@@ -73,7 +75,8 @@ static int visit(int parent_fd, const char *path, visitor *fn, void *user) {
         if (!entry) break;
         if (fstatat(fd, entry->d_name, &st, AT_SYMLINK_NOFOLLOW))
             errnum = errno == ENOENT ? 0 : errno;
-        else if (!S_ISDIR(st.st_mode) || is_part_of_store(entry->d_name))
+        else if (S_ISDIR(st.st_mode) ? is_part_of_store(entry->d_name)
+                                     : strcmp(entry->d_name, STORE_OWNER) != 0)
             errnum = fn(fd, entry->d_name, &st, user);
     }
     (void)closedir(dir);

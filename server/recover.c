@@ -9,6 +9,7 @@
 #include "archive/lacking.h"
 #include "base/error.h"
 #include "base/owner.h"
+#include "disk/store_link.h"
 #include "recover/recover.h"
 #include "server/archive_list.h"
 #include "server/aside.h"
@@ -110,6 +111,7 @@ int recover_main(int argc, char **argv) {
                          .unlink_shared = unlink_shared,
                          .finish_move = aside_finish};
     replog_status status = owner_become(r.dirs[0], &err);
+    for (size_t i = 0; !status && i < r.n_dirs; i++) status = store_link_check(r.dirs[i], &err);
     if (status == REPLOG_OK && has_archive)
         status = location_open(argv[3], argv[4], &archive, &err);
     r.user = archive;

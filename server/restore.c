@@ -15,6 +15,7 @@
 #include "base/json.h"
 #include "base/owner.h"
 #include "base/parsers/time_text.h"
+#include "disk/store_link.h"
 #include "record/config.h"
 #include "runs/holes.h"
 #include "server/archive_list.h"
@@ -128,17 +129,18 @@ static replog_status restore_archive(struct restore *r, const char *location, co
     return status;
 }
 
-/* The arguments: FILE DIR ID TO_SEQ TO_US json|text ACCEPTED. The last one has the letters of the
- * options that accept a lack. With CLUSTER CREDENTIALS instead, FILE is an archive. */
+/* The arguments: FILE DIR ID TO_SEQ TO_US json|text STORE_DIR ACCEPTED. The last one has the
+ * letters of the options that accept a lack. With CLUSTER CREDENTIALS instead, FILE is an
+ * archive. */
 int restore_main(int argc, char **argv) {
-    if (argc < 8 || argc > 9) {
+    if (argc < 9 || argc > 10) {
         (void)fprintf(stderr, "replogd restore: use 'replog restore'\n");
         return 2;
     }
     replog_error err;
-    const char *archive = argc == 9 ? argv[1] : NULL;
-    const char *accepted = archive ? "" : argv[7];
-    bool is_file = argc != 9 && strcmp(argv[1], "-") != 0;
+    const char *archive = argc == 10 ? argv[1] : NULL;
+    const char *accepted = archive ? "" : argv[8];
+    bool is_file = argc != 10 && strcmp(argv[1], "-") != 0;
     int fd = is_file ? open(argv[1], O_RDONLY | O_CLOEXEC) : STDIN_FILENO;
     replog_status status = REPLOG_OK;
     if (fd < 0) status = error_errno(&err, errno, "cannot open %s", argv[1]);
@@ -159,16 +161,19 @@ int restore_main(int argc, char **argv) {
                         .user = &fd};
     if (status == REPLOG_OK) status = check_stopped(r.dir, &err);
     if (status == REPLOG_OK) status = owner_become(r.dir, &err);
+    if (status == REPLOG_OK) status = store_link_make(r.dir, argv[7], &err);
+    if (status == REPLOG_OK) status = store_link_check(r.dir, &err);
     if (status == REPLOG_OK)
         status =
-            archive ? restore_archive(&r, archive, argv[7], argv[8], &err) : restore_run(&r, &err);
+            archive ? restore_archive(&r, archive, argv[8], argv[9], &err) : restore_run(&r, &err);
+    if (status == REPLOG_OK) status = store_link_claim(r.dir, &err);
     if (status == REPLOG_OK && r.gap.status)
         show_warning(r.gap.text, "see 'A log has a gap' in recovery.md");
     if (status == REPLOG_OK && r.has_rights)
         show_warning("users, passwords and ACLs are back as of the last restored record",
                      "repeat later revocations; see 'replog user list' and 'replog acl list'");
     if (status == REPLOG_OK)
-        print_result(&r, strcmp(argv[6], "json") == 0, archive, archive ? argv[8] : "");
+        print_result(&r, strcmp(argv[6], "json") == 0, archive, archive ? argv[9] : "");
     if (status == REPLOG_OK && fflush(stdout))
         status = error_errno(&err, errno, "%s is restored, but writing to standard output", r.dir);
     if (status != REPLOG_OK) {

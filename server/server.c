@@ -18,6 +18,7 @@
 #include "replica/archive/archiver.h"
 #include "replica/repair/aside.h"
 #include "rpc/tls.h"
+#include "disk/store_link.h"
 #include "server/aside.h"
 #include "server/call/access.h"
 #include "server/call/forward.h"
@@ -35,7 +36,6 @@
 #include "server/own_address.h"
 #include "server/retention.h"
 #include "server/start_reserve.h"
-#include "server/store_link.h"
 #include "server/stderr_writer.h"
 #include "server/methods/services.h"
 #include "server/methods/table.h"
@@ -323,6 +323,9 @@ static replog_status open_data(struct server *s, uint64_t unreadable_ms, replog_
     const struct wal_path wal = disk_path(s->options.dir, "wal"),
                           store = disk_path(s->options.dir, "store");
     replog_status status = store_link_make(s->options.dir, s->options.store_dir, err);
+    if (status == REPLOG_OK) status = store_link_check(s->options.dir, err);
+    /* A full or failing disk must not prevent the start. */
+    if (status == REPLOG_OK) (void)store_link_claim(s->options.dir, NULL);
     if (status == REPLOG_OK) status = aside_finish(wal.text, err);
     if (status == REPLOG_OK) status = aside_finish(store.text, err);
     if (status == REPLOG_OK) status = check_disk_size(s, wal.text, err);

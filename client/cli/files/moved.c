@@ -1,6 +1,7 @@
 /* replog moved: accepts the directory of a member at its new place. */
 #include "base/owner.h"
 #include "client/cli/common/cli.h"
+#include "disk/store_link.h"
 #include "wal/wal.h"
 
 const char help_moved[] =
@@ -15,7 +16,8 @@ const char help_moved[] =
     "  moved  true if DIR was a copy, which is now accepted\n";
 
 /* Sets *is_copy. Changes nothing if the directory is none. */
-static replog_status accept_copy(const char *dir, bool *is_copy, replog_error *err) {
+static replog_status accept_copy(const char *top, const char *dir, bool *is_copy,
+                                 replog_error *err) {
     struct wal *wal = NULL;
     struct wal_options options = {.disk = disk_posix(), .dir = dir, .read_only = true};
     replog_status status = wal_open(&options, &wal, err);
@@ -27,7 +29,8 @@ static replog_status accept_copy(const char *dir, bool *is_copy, replog_error *e
     wal_close(wal);
     if (!*is_copy) return REPLOG_OK;
     wal = NULL;
-    status = wal_open(&options, &wal, err); /* saves the new identity of the files */
+    status = store_link_claim(top, err);
+    if (!status) status = wal_open(&options, &wal, err); /* saves the new identity of the files */
     wal_close(wal);
     return status;
 }
@@ -43,7 +46,7 @@ int cmd_moved(struct cli *cli, int argc, char **argv) {
     cli_log_dir(argv[optind], path);
     bool is_copy = false;
     replog_status status = owner_become(argv[optind], &err);
-    if (status == REPLOG_OK) status = accept_copy(path, &is_copy, &err);
+    if (status == REPLOG_OK) status = accept_copy(argv[optind], path, &is_copy, &err);
     if (status) return cli_failed(status, err.text);
     if (cli->json)
         cli_print_object(JSON_BOOL("moved", is_copy));

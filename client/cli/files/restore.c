@@ -12,14 +12,15 @@
 
 const char help_restore[] =
     "usage: replog restore FILE --dir DIR --id N [--to-seq SEQ | --to-time TIME] [--accept-gaps]\n"
-    "                      [--accept-cut-off] [--without-archived]\n"
+    "                      [--accept-cut-off] [--without-archived] [--store-dir DIR]\n"
     "       replog restore --archive LOCATION [--archive-credentials FILE] [--cluster-id ID]\n"
-    "                      --dir DIR --id N [--to-seq SEQ | --to-time TIME]\n"
+    "                      --dir DIR --id N [--to-seq SEQ | --to-time TIME] [--store-dir DIR]\n"
     "\n"
     "Makes a new cluster of one member from a backup. Start it with 'replogd --id N --dir DIR\n"
     "--cluster N=HOST:PORT', and add members with empty directories. Sessions end.\n"
     "\n"
     "      --dir DIR       must be empty or missing\n"
+    "      --store-dir DIR  likewise; for a member with the setting store_dir\n"
     "      --id N          of the member\n"
     "      --to-seq SEQ    includes SEQ, or ends before the batch that contains it as an inner\n"
     "                      record. Default: the end of the backup\n"
@@ -46,6 +47,7 @@ const char help_restore[] =
 
 int cmd_restore(struct cli *cli, int argc, char **argv) {
     static const struct option own[] = {{"dir", required_argument, NULL, 'd'},
+                                        {"store-dir", required_argument, NULL, 'D'},
                                         {"id", required_argument, NULL, 'i'},
                                         {"to-seq", required_argument, NULL, 's'},
                                         {"to-time", required_argument, NULL, 't'},
@@ -56,10 +58,11 @@ int cmd_restore(struct cli *cli, int argc, char **argv) {
                                         {"without-archived", no_argument, NULL, 'w'},
                                         {0}};
     uint64_t id = 0, to_seq = UINT64_MAX, to_us = UINT64_MAX;
-    char *dir = NULL, *archive = NULL, *credentials = NULL, accepted[4] = "";
+    char *dir = NULL, *archive = NULL, *credentials = NULL, *store_dir = "", accepted[4] = "";
     for (int option; (option = cli_option(cli, argc, argv, own)) != -1;) {
         if (option == '?') return CLI_USAGE;
         if (option == 'd') dir = optarg;
+        if (option == 'D') store_dir = optarg;
         if (strchr("gow", option) && !strchr(accepted, option))
             accepted[strlen(accepted)] = (char)option;
         if (option == 'a') archive = optarg;
@@ -99,6 +102,7 @@ int cmd_restore(struct cli *cli, int argc, char **argv) {
                     numbers[1],
                     numbers[2],
                     cli->json ? "json" : "text",
+                    store_dir,
                     archive ? numbers[3] : accepted,
                     archive && !credentials ? "" : credentials,
                     NULL};
