@@ -9,7 +9,7 @@ enum doubt { IS_SURE, MAY_BE_DELETED, HAS_TWO_VALUES, CANNOT_READ };
 struct answer {
     const struct reader *from; /* NULL: there is none */
     replog_status status;
-    uint64_t seq; /* of the record that has written a key; 0 for other entries */
+    uint64_t seq; /* of the record that has written a key, perhaps a hidden one; otherwise 0 */
     enum doubt doubt;
 };
 
@@ -58,7 +58,7 @@ static struct answer ask(const struct reader *r, bool is_key, struct store_op *o
         buffer_append(value, other_value.data, other_value.size_bytes);
     }
     if (other_value.failed || value->failed) a.status = REPLOG_RESOURCE_EXHAUSTED;
-    a.seq = is_key && !a.status ? op->seq : 0;
+    if (is_key) a.seq = a.status ? other.seq : op->seq;
     buffer_free(&other_value);
     return a;
 }
@@ -72,22 +72,26 @@ static bool is_better(const struct answer *a, const struct answer *b) {
     return is_by_doubt && a->doubt != b->doubt ? a->doubt < b->doubt : a->from->seq > b->from->seq;
 }
 
-/* A store may have lost a table without a sign. So an entry that no known damage touches
- * is right, unless a deletion can lie between them that keys_replay does not repeat. */
-static bool disproves(const struct job *j, const struct reader *without, const struct answer *with,
+/* Returns true if a store without the entry shows that it is gone.
+ *
+ * A store may have lost a table without a sign. So an entry that no known damage touches is right,
+ * unless a deletion can follow it that keys_replay does not repeat. A deletion that hides a value
+ * of a damaged table may be the older of the two, so it counts only against earlier values. */
+static bool disproves(const struct job *j, const struct answer *without, const struct answer *with,
                       enum entry_kind kind) {
-    uint64_t seq = with->from->seq;
-    if (without->seq < (kind == ENTRY_OF_CATALOG ? seq : with->seq)) return false;
-    return without->is_sound || with->doubt ||
-           (kind == ENTRY_USER_KEY ? best_log_reach(j, seq) : seq) < without->seq;
+    if (!without->from) return false;
+    uint64_t seq = with->from->seq, later_seq = without->from->seq;
+    if (later_seq < (kind == ENTRY_OF_CATALOG ? seq : with->seq)) return false;
+    if ((kind == ENTRY_USER_KEY ? best_log_reach(j, seq) : seq) < later_seq) return true;
+    if (without->doubt == HAS_TWO_VALUES) return with->seq < without->seq;
+    return without->from->is_sound || with->doubt;
 }
 
 replog_status answers_decide(const struct job *j, const struct reader *start, enum entry_kind kind,
                              struct store_op *op, struct buffer *value,
                              const struct reader **from) {
     const bool is_key = kind >= ENTRY_LOG_KEY;
-    const struct reader *without = NULL;
-    struct answer with = {0};
+    struct answer with = {0}, without[2] = {{0}}; /* the second one has two values */
     for (const struct reader *r = j->readers; r < j->readers + j->n_readers; r++) {
         if (!may_know(j, r, start, kind)) continue;
         const struct answer a = ask(r, is_key, op, value);
@@ -95,13 +99,15 @@ replog_status answers_decide(const struct job *j, const struct reader *start, en
         /* A sound state takes no entry that may be outdated, except for a key. */
         bool is_usable = is_key || !start->is_sound || a.doubt < HAS_TWO_VALUES;
         if (a.status == REPLOG_OK && is_usable && is_better(&a, &with)) with = a;
-        if (a.status == REPLOG_NOT_FOUND && a.doubt < HAS_TWO_VALUES &&
-            (!without || r->seq > without->seq))
-            without = r;
+        struct answer *best = &without[a.doubt == HAS_TWO_VALUES];
+        if (a.status == REPLOG_NOT_FOUND && a.doubt < CANNOT_READ &&
+            (!best->from || r->seq > best->from->seq))
+            *best = a;
     }
-    if (without && (!with.from || disproves(j, without, &with, kind))) {
-        *from = without;
-        return REPLOG_NOT_FOUND;
+    for (size_t i = 0; i < 2; i++) {
+        *from = without[i].from;
+        if (with.from ? disproves(j, &without[i], &with, kind) : *from != NULL)
+            return REPLOG_NOT_FOUND;
     }
     *from = with.from;
     return with.from ? ask(with.from, is_key, op, value).status : REPLOG_DATA_LOSS;

@@ -39,17 +39,16 @@ std::string middle(std::string low, std::string high, size_t n) {
 // Returns the first key up to `high` at which a seek no longer meets the damage at `low`. No call
 // lists the blocks, so it bisects. The text of an error identifies the damaged block.
 std::string pass_damage(rocksdb::SstFileReader &table, std::string low, std::string high,
-                        const rocksdb::Status &damage) {
+                        const rocksdb::Status &damage, size_t key_bytes) {
     constexpr size_t precise_bytes = 64, most_failures = 4; // a bad sector may take seconds
     const std::string text = damage.ToString(), first = low;
     size_t n_failures = 0;
-    for (size_t n = precise_bytes; n > 0;) {
+    for (size_t n = key_bytes + precise_bytes; n > 0;) {
         for (std::string key;
              n_failures < most_failures && (key = middle(low, high, n)) > low && key < high;) {
             const rocksdb::Status status = seek(table, key)->status();
-            const bool is_bad_sector = !damage.IsCorruption() && !status.ok();
-            n_failures += is_bad_sector ? 1 : 0;
-            (is_bad_sector || status.ToString() == text ? low : high) = key;
+            n_failures += status.IsIOError() ? 1 : 0;
+            (status.ToString() == text ? low : high) = key;
         }
         // The bisection may have passed longer keys. A walk backwards finds all but the first.
         const iterator it(table.NewIterator(rocksdb::ReadOptions()));
@@ -69,14 +68,16 @@ bool walk(rocksdb::SstFileReader &table, std::string low, const std::string &end
           const std::function<bool(const rocksdb::Iterator &)> &visit) {
     // A disk that returns other bytes for each read would never let the damaged blocks end.
     constexpr unsigned most_damaged = 1 << 14;
+    size_t key_bytes = low.size();
     for (unsigned n_damaged = 0; low < end && n_damaged < most_damaged; n_damaged++) {
         const iterator it = seek(table, low);
         for (; it->Valid() && it->key().compare(end) < 0; it->Next()) {
             if (!visit(*it)) return false;
             low.assign(it->key().data(), it->key().size()).push_back('\0');
+            key_bytes = low.size();
             n_damaged = 0;
         }
-        low = it->status().ok() ? end : pass_damage(table, low, end, it->status());
+        low = it->status().ok() ? end : pass_damage(table, low, end, it->status(), key_bytes);
     }
     return true;
 }

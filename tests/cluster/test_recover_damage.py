@@ -564,6 +564,35 @@ def test_the_wal_repeats_the_deletions_of_a_damaged_newest_table(t: Test) -> Non
     equal(content(Logs(t, c[1]))["logs"], wanted["logs"], "the logs")
 
 
+@pytest.mark.long
+def test_an_earlier_state_brings_back_no_key_that_a_later_table_deletes(t: Test) -> None:
+    """Three tables have the first value, the second one, and the deletion."""
+    def table_after(*commands: str, prefix: str) -> bytes:
+        c.start().ready()
+        for command in commands:
+            c.cli("append", *command.split()).ok()
+        write(c, "", prefix, 100)
+        wanted = (truncate_and_stop if prefix[0] == "z" else stop)(t, c)
+        return value_of(wanted, "", f"{prefix}0050".encode())
+
+    c = filled(t, 1)
+    c.cli("--log", "keyed", "consumer", "delete", "mailer").ok()
+    truncate_and_stop(t, c)
+    for turn in range(20):  # a compaction may merge the tables of two stops
+        for _ in range(turn % 4):
+            table_after(prefix="w")
+        values = [table_after("key first", f"--delete old03{turn:02}", prefix=f"x{turn}-"),
+                  table_after("key second", prefix=f"y{turn}-"),
+                  table_after("--delete key", prefix=f"z{turn}-")]
+        if len({table_of(c[1], value) for value in values}) == 3:
+            break
+        check(turn < 19, "the tables are not always merged")
+    damage(c[1], "store/*.sst", values[1])
+    lose_list(c[1])
+    accept(t, c[1])
+    start(t, c[1]).cli("get", "key").fails("NOT_FOUND")
+
+
 def test_a_gap_brings_no_deleted_key_back_into_intact_tables(t: Test) -> None:
     c = filled(t, 1)
     c.cli("--log", "keyed", "append", key := "THE-DELETED-KEY", "v").ok()
