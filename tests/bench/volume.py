@@ -22,7 +22,7 @@ from typing import NamedTuple
 from cluster import GIB, MIB
 from processes import LIBC, Failed, die_with_parent
 
-SIZE_BYTES, REQUEST_BYTES, DIRTY_BYTES = 6 * GIB, 256 << 10, 64 * MIB
+SIZE_BYTES, REQUEST_BYTES, DIRTY_BYTES = 24 * GIB, 256 << 10, 64 * MIB
 BURST_S = 0.1  # that an idle volume saves
 # From <linux/fuse.h>.
 FORGET, GETATTR, OPEN, READ, WRITE, STATFS, RELEASE, FSYNC = 2, 3, 14, 15, 16, 17, 18, 20
