@@ -60,19 +60,31 @@ replog_status store_link_check(const char *dir, replog_error *err) {
     uint64_t owner = id ? owner_of(link.text) : 0;
     if (!owner || owner == id) return REPLOG_OK;
     return error_set(
-        err, REPLOG_FAILED_PRECONDITION,
-        "%s is a link to %s, which is the store of another directory: check the volume. "
-        "In a copy, replace the link with a copy of the store. After a move, run "
-        "'replog moved'",
-        link.text, store.text);
+        err, REPLOG_FAILED_PRECONDITION, "%s is a link to %s, the store of another directory: %s",
+        link.text, store.text,
+        owner == owner_of(dir)
+            ? "in a copy, replace the link with a copy of the store. After a move, or with a new link, run 'replog moved'"
+            : "attach the right volume there");
+}
+
+static replog_status put_owner(const char *dir, uint64_t id, replog_error *err) {
+    if (id == owner_of(dir)) return REPLOG_OK;
+    return id ? disk_put_mark(disk_posix(), dir, STORE_OWNER, id, err)
+              : disk_remove_mark(disk_posix(), dir, STORE_OWNER, err);
 }
 
 replog_status store_link_claim(const char *dir, replog_error *err) {
     const struct wal_path link = disk_path(dir, "store");
     uint64_t id = id_of(link.text);
-    if (id == owner_of(link.text)) return REPLOG_OK;
-    return id ? disk_put_mark(disk_posix(), link.text, STORE_OWNER, id, err)
-              : disk_remove_mark(disk_posix(), link.text, STORE_OWNER, err);
+    replog_status status = put_owner(link.text, id, err);
+    return status ? status : put_owner(dir, id, err);
+}
+
+replog_status store_link_accept(const char *dir, replog_error *err) {
+    uint64_t owner = owner_of(dir);
+    bool was_own = owner && owner == owner_of(disk_path(dir, "store").text);
+    replog_status status = was_own ? REPLOG_OK : store_link_check(dir, err);
+    return status ? status : store_link_claim(dir, err);
 }
 
 /* Checks that a new link may lead to store_dir. */
@@ -88,6 +100,7 @@ static replog_status check_unlinked(const char *dir, const char *store_dir, repl
             "their volumes. If the files are of an earlier member, rename that directory",
             store_dir, dir);
     if (!has_store) return REPLOG_OK;
+    (void)store_link_claim(dir, NULL); /* a store that was copied into `dir` loses its owner */
     return error_set(err, REPLOG_FAILED_PRECONDITION,
                      "the store lies in %s, but store_dir is %s: move it there with 'mv -T'",
                      store.text, store_dir);
@@ -100,7 +113,8 @@ replog_status store_link_make(const char *dir, const char *store_dir, replog_err
     if (!store_dir[0] || is_same_file(link.text, store_dir)) return REPLOG_OK;
     uint64_t id = id_of(link.text);
     replog_status status = REPLOG_OK;
-    if (id && id == owner_of(store_dir)) { /* the store has moved to yet another volume */
+    /* The store has moved to yet another volume. */
+    if (id && id == owner_of(store_dir) && id != owner_of(link.text)) {
         status = disk_remove_mark(disk, store_dir, STORE_OWNER, err);
         if (!status) status = disk->unlink(disk->ctx, link.text, err);
     }

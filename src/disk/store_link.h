@@ -2,7 +2,8 @@
  * stopped member need only DIR.
  *
  * A copy of DIR has a link to the same store, and a volume can be attached to the wrong machine. So
- * the store has the file STORE_OWNER, which identifies the one link that may use it. */
+ * the store has the file STORE_OWNER, which identifies the one link that may use it. DIR has the
+ * same file, by which a moved directory proves that the store was its own. */
 #ifndef DISK_STORE_LINK_H
 #define DISK_STORE_LINK_H
 
@@ -17,5 +18,7 @@ replog_status store_link_make(const char *dir, const char *store_dir, replog_err
 replog_status store_link_check(const char *dir, replog_error *err);
 /* Makes the link the owner of its store. A store within `dir` gets no owner. */
 replog_status store_link_claim(const char *dir, replog_error *err);
+/* Does the same after a move, if the store has belonged to the original. */
+replog_status store_link_accept(const char *dir, replog_error *err);
 
 #endif

@@ -94,8 +94,17 @@ def test_a_copy_of_a_directory_cannot_use_the_store_of_the_original(t: Test) -> 
     t.run(t.replog, "recover", whole, "--rehearsal").ok()
     t.run(t.replog, "moved", copy).ok()
     equal(value_of(c), "a", "the key after a declared move")
+    os.unlink(f"{copy}/store")
+    os.symlink(volume, f"{copy}/store")
+    check("replog moved" in refusal(c[1]), "the advice for a new link")
+    t.run(t.replog, "moved", copy).ok()
+    equal(value_of(c), "a", "the key with a new link")
     c[1].dir = original
     check("the store of another directory" in refusal(c[1]), "the old place has lost the store")
+    c[1].dir, c[1].extra = whole, ["--store-dir", third := f"{t.dir}/third"]
+    check("move it there" in refusal(c[1]), "the advice for the whole copy")
+    t.run("mv", "-T", f"{whole}/store", third).ok()
+    equal(value_of(c), "a", "the key in the whole copy")
 
 
 def test_a_member_refuses_the_volume_of_another(t: Test) -> None:
@@ -104,7 +113,9 @@ def test_a_member_refuses_the_volume_of_another(t: Test) -> None:
     own.rename(aside := f"{t.dir}/aside")
     other.rename(own)
     check("the store of another directory" in refusal(a[1]), "the cause")
-    t.run(t.replog, "moved", a[1].dir).ok()
+    t.run("cp", "-a", a[1].dir, copy := f"{t.dir}/copy").ok()
+    for directory in a[1].dir, copy:
+        t.run(t.replog, "moved", directory).fails("attach the right volume")
     t.run(t.replog, "recover", a[1].dir, "--accept-gaps").fails("the store of another directory")
     own.rename(other)
     os.rename(aside, own)
@@ -128,6 +139,9 @@ def test_a_store_keeps_its_owner_through_a_recovery_and_further_moves(t: Test) -
     equal((volume / "OWNER").read_bytes(), owner, "the owner after its damage")
     c[1].extra = ["--store-dir", third := f"{t.dir}/third"]
     check(f"the store lies in {volume.resolve()}" in refusal(c[1]), c[1].last_word())
+    shutil.copy(volume / "OWNER", third)
+    check("do not belong to" in refusal(c[1]), "an unfinished move is refused")
+    shutil.rmtree(third)
     t.run("mv", "-T", volume, third).ok()
     equal(value_of(c), "a", "the key on another volume")
     os.unlink(inside := f"{c[1].dir}/store")

@@ -16,8 +16,7 @@ const char help_moved[] =
     "  moved  true if DIR was a copy, which is now accepted\n";
 
 /* Sets *is_copy. Changes nothing if the directory is none. */
-static replog_status accept_copy(const char *top, const char *dir, bool *is_copy,
-                                 replog_error *err) {
+static replog_status accept_copy(const char *dir, bool *is_copy, replog_error *err) {
     struct wal *wal = NULL;
     struct wal_options options = {.disk = disk_posix(), .dir = dir, .read_only = true};
     replog_status status = wal_open(&options, &wal, err);
@@ -29,8 +28,7 @@ static replog_status accept_copy(const char *top, const char *dir, bool *is_copy
     wal_close(wal);
     if (!*is_copy) return REPLOG_OK;
     wal = NULL;
-    status = store_link_claim(top, err);
-    if (!status) status = wal_open(&options, &wal, err); /* saves the new identity of the files */
+    status = wal_open(&options, &wal, err); /* saves the new identity of the files */
     wal_close(wal);
     return status;
 }
@@ -46,7 +44,8 @@ int cmd_moved(struct cli *cli, int argc, char **argv) {
     cli_log_dir(argv[optind], path);
     bool is_copy = false;
     replog_status status = owner_become(argv[optind], &err);
-    if (status == REPLOG_OK) status = accept_copy(argv[optind], path, &is_copy, &err);
+    if (status == REPLOG_OK) status = store_link_accept(argv[optind], &err);
+    if (status == REPLOG_OK) status = accept_copy(path, &is_copy, &err);
     if (status) return cli_failed(status, err.text);
     if (cli->json)
         cli_print_object(JSON_BOOL("moved", is_copy));
