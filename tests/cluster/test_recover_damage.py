@@ -572,22 +572,23 @@ def test_an_earlier_state_brings_back_no_key_that_a_later_table_deletes(t: Test)
         for command in commands:
             c.cli("append", *command.split()).ok()
         write(c, "", prefix, 100)
-        wanted = (truncate_and_stop if prefix[0] == "z" else stop)(t, c)
-        return value_of(wanted, "", f"{prefix}0050".encode())
+        return value_of(stop(t, c), "", f"{prefix}0050".encode())
 
     c = filled(t, 1)
     c.cli("--log", "keyed", "consumer", "delete", "mailer").ok()
-    truncate_and_stop(t, c)
+    oldest = value_of(truncate_and_stop(t, c), "", b"old0500")
     for turn in range(20):  # a compaction may merge the tables of two stops
         for _ in range(turn % 4):
             table_after(prefix="w")
         values = [table_after("key first", f"--delete old03{turn:02}", prefix=f"x{turn}-"),
                   table_after("key second", prefix=f"y{turn}-"),
                   table_after("--delete key", prefix=f"z{turn}-")]
-        if len({table_of(c[1], value) for value in values}) == 3:
+        if len({table_of(c[1], value) for value in (oldest, *values)}) == 4:
             break
         check(turn < 19, "the tables are not always merged")
     damage(c[1], "store/*.sst", values[1])
+    for value in values[1:]:  # the WAL does not lead from the first table to the last
+        damage(c[1], "wal/*.seg", value)
     lose_list(c[1])
     accept(t, c[1])
     start(t, c[1]).cli("get", "key").fails("NOT_FOUND")
