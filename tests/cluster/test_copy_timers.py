@@ -245,6 +245,8 @@ def test_a_compacted_key_keeps_its_ttl(t):
         p.check_timers()
         equal(*p.both(keys), "the keys")
         equal([r[1] for r in records(p.target)], [b"new", b"old"], "the records")
+        becomes(lambda: [r["offset"] for r in p.clusters[1].cli("topic", "consume", "a").ok().json],
+                [1, 2, 3], 20, "the offsets after the compaction of the first record")
 
 
 def test_repeated_copies_follow_a_source_whose_timers_keep_firing(t):

@@ -144,9 +144,11 @@ static replog_status compare_without_view(struct copy *c, uint64_t end_offset, b
 }
 
 /* Returns true if the target has a record of the source, or its compaction may have removed it. */
-static bool matches(const struct kept_record *source, const struct kept_record *target) {
+static bool matches(const struct copy *c, const struct kept_record *source,
+                    const struct kept_record *target) {
     if (target->offset == source->offset) return slice_compare(source->bytes, target->bytes) == 0;
-    return source->seq == 0 || source->bytes.data[0] == REPLOG_OP_DELETE;
+    return source->seq == 0 || source->bytes.data[0] == REPLOG_OP_DELETE ||
+           copy_timers_is_renewed(c, source);
 }
 
 /* Compares the records below end_offset, and counts them. A further record in the target is either
@@ -161,7 +163,7 @@ static replog_status compare(struct copy *c, uint64_t end_offset, bool renews, b
     while (!status && *is_equal && source.record.offset < end_offset) {
         status = advance(c, &target, source.record.offset);
         if (status) break;
-        bool is_match = matches(&source.record, &target.record);
+        bool is_match = matches(c, &source.record, &target.record);
         if (!is_match && !source.page.marks_replaced) { /* only now are lookups worth their cost */
             blob_unref(source.page.message);
             source.page = (struct kept_page){.record.mark.records = source.record.offset,

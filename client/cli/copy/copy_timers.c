@@ -315,6 +315,13 @@ bool copy_timers_match_pairs(const struct copy *c) {
     return true;
 }
 
+bool copy_timers_is_renewed(const struct copy *c, const struct kept_record *kept) {
+    replog_record r;
+    (void)block_read_record(kept->bytes.data, &r);
+    const struct timed_key *key = find_key(c, r.key, r.key_bytes);
+    return key && key->seq == kept->seq && key->found_due_us;
+}
+
 replog_status copy_timers_renew(struct copy *c, const struct kept_record *kept) {
     replog_record r;
     replog_entry e;

@@ -39,6 +39,8 @@ replog_status copy_timers_cancel(struct copy *c);
 
 /* Appends a kept record again if its key lacks its TTL, which an import cannot set. */
 replog_status copy_timers_renew(struct copy *c, const struct kept_record *kept);
+/* Returns true if an earlier run has done that. The target may then have compacted the record. */
+bool copy_timers_is_renewed(const struct copy *c, const struct kept_record *kept);
 /* Appends the records for later, and verifies all timers of the target. */
 replog_status copy_timers_finish(struct copy *c);
 void copy_timers_free(struct copy *c);
