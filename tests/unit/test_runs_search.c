@@ -88,6 +88,28 @@ static void retention_reads_no_run_and_a_search_only_one(void **state) {
     assert_in_range(counts.read_bytes, 1, 5 * BUFFER_BYTES / 2); /* at most five times */
 }
 
+static replog_status read_zeros(struct disk_file *file, void *data, size_t size_bytes,
+                                uint64_t offset, size_t *got, replog_error *err) {
+    replog_status status = disk_mem_table(t.mem)->read(file, data, size_bytes, offset, got, err);
+    memset(data, 0, size_bytes);
+    return status;
+}
+
+/* A trim would otherwise drop records that other members can read. */
+static void a_search_passes_no_damaged_run_that_follows_its_limit(void **state) {
+    (void)state;
+    use_outlines();
+    fill(400);
+    catch_up();
+    flush(t.store);
+    t.disk.read = read_zeros;
+    for (unsigned i = 0; i < 40; i++) {
+        const uint64_t limit = i < 2 ? 0 : draw_limit(HISTORY_BY_SEQ);
+        assert_in_range(search(i % 2, HISTORY_BY_SEQ, limit).before.data_seq, 0, limit);
+    }
+    use_outlines();
+}
+
 static void write_runs(void) {
     for (unsigned i = 0; i < 32; i++) put_noise("a", "", 16000);
     catch_up();
@@ -120,6 +142,7 @@ int main(void) {
     const struct CMUnitTest tests[] = {
         TEST(searches_agree_with_those_of_a_plain_store),
         TEST(retention_reads_no_run_and_a_search_only_one),
+        TEST(a_search_passes_no_damaged_run_that_follows_its_limit),
         TEST(runs_pass_the_page_cache_only_after_a_client_has_read_a_file),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -110,6 +110,7 @@ struct search {
     enum history_measure by;
     uint64_t limit;
     bool may_be_near; /* see history_find_near */
+    bool is_in_gap;   /* outlines would not show it, because damaged runs have them, too */
 
     uint64_t low; /* all blocks that end below this seq are within the limit */
     struct log_mark before_low;
@@ -146,7 +147,7 @@ static replog_status search(struct search *s, replog_error *err) {
     s->low = s->state->first_seq;
     s->before_low = s->state->dropped;
     if (s->by == HISTORY_BY_SEQ && s->limit >= s->low) s->low = min_u64(s->limit, end_seq - 1) + 1;
-    replog_status status = bisect(s, end_seq, true, err);
+    replog_status status = bisect(s, end_seq, !s->is_in_gap, err);
     bool is_near = s->may_be_near && s->found.before.bytes > s->state->dropped.bytes;
     if (status == REPLOG_OK && s->found.is_divisible && !is_near) {
         s->low = max_u64(s->low, s->found.piece.first_seq);
@@ -163,6 +164,7 @@ static replog_status find_unit(struct search *s, replog_error *err) {
     replog_status status = search(s, err);
     if (status != REPLOG_OK || !s->found.is_gap) return status;
     s->by = HISTORY_BY_BYTES;
+    s->is_in_gap = true;
     s->limit = s->found.before.bytes - 1;
     return search(s, err);
 }
