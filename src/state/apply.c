@@ -181,6 +181,7 @@ static replog_status load_meta(struct applier *a, replog_error *err) {
         log_table_free(logs);
         a->logs.has_expiries = a->config.config.level >= LEVEL_EXPIRIES;
         a->logs.indexes_times = a->config.config.level >= LEVEL_PACKS;
+        a->logs.has_policies = a->config.config.level >= LEVEL_POLICIES;
         consumer_table_checkpoint(default_consumers(a), &a->checkpoint);
     }
     return status;
@@ -224,6 +225,7 @@ static replog_status apply_config_record(struct applier *a, const struct applyin
         a->logs.has_expiries = true;
     }
     a->logs.indexes_times = a->config.config.level >= LEVEL_PACKS;
+    a->logs.has_policies = a->config.config.level >= LEVEL_POLICIES;
     apply_logs_configure(&a->logs,
                          (struct epoch_config){a->config.config.level, a->config.config.is_adoption,
                                                h->term, h->timestamp_us});

@@ -100,7 +100,9 @@ static void add_keys(struct log_applier *a, const struct log_state *s, const str
 /* A batch that cannot be decoded has no keys, on every member. */
 static void add_packed_keys(struct log_applier *a, const struct log_state *s, struct block_header h,
                             const uint8_t *bytes) {
-    if (!(h.flags & BLOCK_KEYED) && (s->no_kv || !log_state_compacts(s))) return;
+    /* Without a view, the leader does not look for keys. Compaction may have brought one since. */
+    bool may_hide_keys = topic_has_kept(s->topic) || (a->has_policies && s->txns.settled_seq);
+    if (!(h.flags & BLOCK_KEYED) && (s->no_kv || !may_hide_keys)) return;
     a->unpacked_bytes += block_packing(bytes).plain_bytes;
     enum kafka_flaw flaw;
     replog_status status = kafka_unpack_judging(&bytes, &h, &a->unpacked, &flaw, NULL);
@@ -328,7 +330,7 @@ replog_status apply_logs_change(struct log_applier *a, struct slice name, uint64
     if (r->change == LOG_TRIM) delete_blocks(a->batch, &before, r->seq, r->mark.bytes);
     if (r->change == LOG_TRIM) time_index_trim(a->batch, &before, r->mark.bytes);
     if (r->change == LOG_TRIM && log_state_forgets(&before, r)) txn_store_trim(a->batch, r);
-    if (r->change == LOG_SETTLE) settle(a, &log->state, r);
+    if (r->change == LOG_SETTLE) settle(a, &before, r);
     if (r->change == LOG_EXPIRE) expire(a->batch, seq, r);
     if (r->change == LOG_TRIM && topic_has_kept(before.topic) && !topic_has_kept(log->state.topic))
         compaction_forget(a->batch, before.id);

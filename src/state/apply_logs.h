@@ -15,6 +15,7 @@ struct log_applier {
     bool has_expiries;     /* LEVEL_EXPIRIES is in force */
     uint64_t start_seq;    /* while a SETTLE is applied: the records before it delete their keys */
     bool indexes_times;    /* LEVEL_PACKS is in force */
+    bool has_policies;     /* LEVEL_POLICIES is in force */
     void (*on_invalid)(void *user, uint64_t log_id, uint64_t seq); /* see apply_on_invalid */
     void *user;
     /* The logs that the batch changes. */

@@ -47,6 +47,7 @@ static uint64_t add_old(struct stage *s, const char *letters, bool is_undecodabl
     packed.blob->data[BLOCK_HEADER_BYTES + PACKING_HEAD_BYTES + KAFKA_BATCH_HEADER_BYTES] ^=
         is_undecodable;
     block_builder_free(&plain);
+    if (state_of(s, "a").no_kv) packed.flags &= (uint16_t)~BLOCK_KEYED; /* as the leader does */
     (void)add(s, NULL, &packed);
     return seq;
 }
@@ -94,6 +95,33 @@ static void an_undecodable_batch_has_no_keys_and_stays_until_it_is_truncated(voi
         (void)change(s, "a", (struct log_record){.change = LOG_TRUNCATE, .id = id, .seq = seq});
     }
     assert_int_equal(compact(s, REPLOG_OK), 7);
+}
+
+static void a_late_view_gets_packed_keys_after_the_compaction_has_ended(void **state) {
+    struct stage *s = *state;
+    struct history_cursor c;
+    struct history_block b;
+    uint64_t id = change(s, "a", (struct log_record){.change = LOG_CREATE, .flags = LOG_NO_KV});
+    uint64_t first_seq = add_old(s, "ab", false), key_seq = 0;
+    struct log_record set = {LOG_SET, LOG_BEGINS_COMPACTION | LOG_POLICY_RULES, .id = id};
+    log_record_set_topic(&set, TOPIC_POLICY, TOPIC_COMPACTS);
+    (void)change(s, "a", set);
+    set.flags &= ~(unsigned)LOG_BEGINS_COMPACTION;
+    log_record_set_topic(&set, TOPIC_POLICY, TOPIC_DELETES);
+    (void)change(s, "a", set);
+    const struct log_state log = state_of(s, "a");
+    assert_false(history_open(&c, s->store, &log, first_seq, NULL) || history_next(&c, &b, NULL));
+    const struct log_record settle = {LOG_SETTLE, .id = id, .seq = log.last_seq,
+                                      .mark.data_seq = log.txns.settled_seq};
+    uint8_t head[LOG_RECORD_MAX_BYTES];
+    struct buffer value = {0};
+    buffer_append(&value, head, log_record_encode(&settle, head));
+    buffer_append(&value, b.bytes, b.header.length);
+    (void)control(s, "a", REPLOG_OP_LOG, value.data, value.size_bytes);
+    buffer_free(&value);
+    history_close(&c);
+    assert_false(history_key_seq(s->store, id, slice_of_text("a"), &key_seq, NULL));
+    assert_int_equal(key_seq, first_seq);
 }
 
 /* Writes an entry as another version of libzstd might have left it. The seq 0 deletes it. */
@@ -177,6 +205,8 @@ int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(
             an_undecodable_batch_has_no_keys_and_stays_until_it_is_truncated, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_late_view_gets_packed_keys_after_the_compaction_has_ended,
+                                        setup, teardown),
         cmocka_unit_test_setup_teardown(a_rekeying_undoes_what_another_decoder_has_derived, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(a_step_of_the_applier_unpacks_few_large_blocks, setup,
