@@ -157,10 +157,13 @@ static void check_tables(const struct sim_member *m) {
                  m->id, apply_seq(applier));
 }
 
-/* A member that has replaced its tables may lack some blocks, if it knows that. */
+/* A member that has replaced its tables may lack some blocks, if it knows that. So may one whose
+ * new state is older than its history, until the replay has repeated the trims in between. */
 static bool may_lack_blocks(const struct sim_member *m) {
+    uint64_t applied = m->disk.store->ops->applied(m->disk.store);
     return sim_store_rot_has_runs(m) ||
-           (sim_store_rot_has_hit(m) && holes_exist(replica_holes(m->replica)));
+           (sim_store_rot_has_hit(m) &&
+            (holes_exist(replica_holes(m->replica)) || applied < watch_record(m)->earlier_seq));
 }
 
 void watch_check_store(struct sim_member *m) {
