@@ -36,8 +36,8 @@ struct garbage {
 /* Those whose intact blocks a second store has. */
 struct damaged_tables {
     struct damaged_table {
-        uint64_t applied_seq; /* must be the first field; 0: unknown */
-        uint64_t number;
+        uint64_t number;      /* must be the first field */
+        uint64_t applied_seq; /* 0: unknown */
         struct rocks_table *table;
     } * items;
     size_t n, capacity;
@@ -151,6 +151,8 @@ replog_status rocks_open_tables(const char *dir, enum store_access access, struc
 /* Returns the options of a store, which the caller destroys. Also sets *cache. */
 rocksdb_options_t *rocks_default_options(rocksdb_cache_t **cache);
 void rocks_remove_intact(const char *dir);
+/* Builds a store from the tables in `dir`. Returns it if it `opens`, and otherwise NULL. */
+rocksdb_t *rocks_repair(const char *dir, bool opens, char **text);
 
 /* ---- rocksdb_damaged.c */
 
@@ -158,7 +160,7 @@ void rocks_remove_intact(const char *dir);
  * omits_newest, those that are newer than all other tables get none; NOT_FOUND: there are none. */
 replog_status rocks_copy_damaged(const char *dir, bool omits_newest, struct damaged_tables *d,
                                  replog_error *err);
-/* Adds the copies that are newer than all other tables, which are no tables of `db` yet. */
+/* Adds the entries that are newer than all others, whose copies are no tables of `db` yet. */
 void rocks_add_newest(rocksdb_t *db, const char *dir, const struct damaged_tables *d, char **text);
 void rocks_close_damaged(struct damaged_tables *d);
 /* Implements the function of store_ops. */

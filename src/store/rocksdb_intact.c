@@ -132,8 +132,7 @@ static uint64_t find_first_lost(const char *dir) {
 
 /* ---- Building it */
 
-/* Builds the second store from the tables in `dir`. Returns it, or NULL. */
-static rocksdb_t *repair(const char *dir, bool opens, char **text) {
+rocksdb_t *rocks_repair(const char *dir, bool opens, char **text) {
     rocksdb_cache_t *cache;
     rocksdb_options_t *options = rocks_default_options(&cache), *lenient = rocksdb_options_create();
     rocksdb_repair_db(options, dir, text);
@@ -153,7 +152,7 @@ static rocksdb_t *repair(const char *dir, bool opens, char **text) {
 static replog_status finish(const char *dir, replog_status status, struct damaged_tables *damaged,
                             struct store **intact, replog_error *err) {
     char *text = NULL;
-    rocksdb_t *db = status ? NULL : repair(dir, damaged, &text);
+    rocksdb_t *db = status ? NULL : rocks_repair(dir, damaged, &text);
     if (db && may_have_twins(db)) {
         rocksdb_compact_range(db, NULL, 0, NULL, 0);
         if (may_have_twins(db))
@@ -250,7 +249,7 @@ static replog_status find_early_end(const char *dir, const char *second, uint64_
                                     replog_error *err) {
     char *text = NULL;
     replog_status status = link_tables(dir, UINT64_MAX, second, err);
-    rocksdb_t *db = status ? NULL : repair(second, true, &text);
+    rocksdb_t *db = status ? NULL : rocks_repair(second, true, &text);
     if (!db) return status ? status : rocks_fail(err, text, "collect the intact tables");
     *end = find_first_lost(second);
     if (*end == UINT64_MAX || !is_state_before(db, *end))

@@ -161,15 +161,20 @@ struct default_family final : rocksdb::ColumnFamilyHandle {
 };
 } // namespace
 
-bool rocks_table_copy_intact(rocks_table *damaged, const char *copy_path) try {
+bool rocks_table_copy_intact(rocks_table *damaged, const char *copy_path,
+                             bool (*keeps)(rocks_key key, rocks_key value, void *user),
+                             void *user) try {
     rocksdb::Options options;
     options.compression = rocksdb::kNoCompression;
     default_family family;
     rocksdb::SstFileWriter copy{rocksdb::EnvOptions(), options, &family};
     bool is_open = false;
     const auto put = [&](const rocksdb::Iterator &it) {
+        const rocksdb::Slice key = it.key(), value = it.value();
+        if (keeps && !keeps({key.data(), key.size()}, {value.data(), value.size()}, user))
+            return true;
         is_open = is_open || copy.Open(copy_path).ok();
-        return is_open && copy.Put(it.key(), it.value()).ok();
+        return is_open && copy.Put(key, value).ok();
     };
     return walk(damaged->reader, "", "\xff", put) && (!is_open || copy.Finish().ok());
 } catch (...) {

@@ -32,9 +32,12 @@ bool rocks_table_deletes(struct rocks_table *table);
 /* Looks a key up. *value is valid until the next call, and is set only with STORE_HAS_KEY. */
 enum store_trace rocks_table_get(struct rocks_table *table, struct rocks_key key,
                                  struct rocks_key *value);
-/* Writes those keys to a new table. Without any, it creates no file. Returns false if it cannot
- * write. */
-bool rocks_table_copy_intact(struct rocks_table *table, const char *copy_path);
+/* Writes those keys to a new table, or only the ones that `keeps` accepts. Without any, it creates
+ * no file. Returns false if it cannot write. */
+bool rocks_table_copy_intact(struct rocks_table *table, const char *copy_path,
+                             bool (*keeps)(struct rocks_key key, struct rocks_key value,
+                                           void *user),
+                             void *user);
 
 #ifdef __cplusplus
 }

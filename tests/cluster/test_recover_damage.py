@@ -564,25 +564,52 @@ def test_the_wal_repeats_the_deletions_of_a_damaged_newest_table(t: Test) -> Non
     equal(content(Logs(t, c[1]))["logs"], wanted["logs"], "the logs")
 
 
+def table_after(t: Test, c: Cluster, *commands: str, prefix: str) -> bytes:
+    """Runs a stopped member for one more table. Returns a part of a value in it."""
+    c.start().ready()
+    for command in commands:
+        c.cli("append", *command.split()).ok()
+    write(c, "", prefix, 100)
+    return value_of(stop(t, c), "", f"{prefix}0050".encode())
+
+
+@pytest.mark.long
+def test_only_later_deletions_hide_the_keys_of_a_damaged_table(t: Test) -> None:
+    """The tables before and after the damaged one delete one of its keys each."""
+    c = filled(t, 1)
+    c.cli("--log", "keyed", "consumer", "delete", "mailer").ok()
+    truncate_and_stop(t, c)
+    for turn in range(20):  # a compaction may merge the tables of two stops
+        for _ in range(turn % 4):
+            table_after(t, c, prefix="w")
+        values = [table_after(t, c, "back first", "--delete back", prefix=f"x{turn}-"),
+                  table_after(t, c, "back second", "gone v", prefix=f"y{turn}-")]
+        c.start().ready()
+        c.cli("append", "--delete", "gone").ok()
+        write(c, "", f"z{turn}-", 100)
+        values.append(value_of(truncate_and_stop(t, c), "", b"z%d-0050" % turn))
+        if len({table_of(c[1], value) for value in values}) == 3:
+            break
+        check(turn < 19, "the tables are not always merged")
+    damage(c[1], "store/*.sst", values[1])
+    lose_list(c[1])
+    accept(t, c[1])
+    start(t, c[1]).cli("get", "gone").fails("NOT_FOUND")
+    equal(Logs(t, c[1])("Get", key=b"back").value, b"second", "the key that was written again")
+
+
 @pytest.mark.long
 def test_an_earlier_state_brings_back_no_key_that_a_later_table_deletes(t: Test) -> None:
     """Three tables have the first value, the second one, and the deletion."""
-    def table_after(*commands: str, prefix: str) -> bytes:
-        c.start().ready()
-        for command in commands:
-            c.cli("append", *command.split()).ok()
-        write(c, "", prefix, 100)
-        return value_of(stop(t, c), "", f"{prefix}0050".encode())
-
     c = filled(t, 1)
     c.cli("--log", "keyed", "consumer", "delete", "mailer").ok()
     oldest = value_of(truncate_and_stop(t, c), "", b"old0500")
     for turn in range(20):  # a compaction may merge the tables of two stops
         for _ in range(turn % 4):
-            table_after(prefix="w")
-        values = [table_after("key first", f"--delete old03{turn:02}", prefix=f"x{turn}-"),
-                  table_after("key second", prefix=f"y{turn}-"),
-                  table_after("--delete key", prefix=f"z{turn}-")]
+            table_after(t, c, prefix="w")
+        values = [table_after(t, c, "key first", f"--delete old03{turn:02}", prefix=f"x{turn}-"),
+                  table_after(t, c, "key second", prefix=f"y{turn}-"),
+                  table_after(t, c, "--delete key", prefix=f"z{turn}-")]
         if len({table_of(c[1], value) for value in (oldest, *values)}) == 4:
             break
         check(turn < 19, "the tables are not always merged")
