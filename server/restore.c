@@ -170,7 +170,7 @@ int restore_main(int argc, char **argv) {
     if (status == REPLOG_OK && r.gap.status)
         show_warning(r.gap.text, "see 'A log has a gap' in recovery.md");
     if (status == REPLOG_OK && r.has_rights)
-        show_warning("users, passwords and ACLs are back as of the last restored record",
+        show_warning("users, passwords, ACLs and quotas are back as of the last restored record",
                      "repeat later revocations; see 'replog user list' and 'replog acl list'");
     if (status == REPLOG_OK)
         print_result(&r, strcmp(argv[6], "json") == 0, archive, archive ? argv[9] : "");

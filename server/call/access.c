@@ -196,7 +196,7 @@ bool access_has_tokens(struct server *s) {
 
 static void judge_doubt_locked(struct access *a) {
     struct users_and_acls *stored = &a->stored;
-    bool matters = rights_count(stored->rights) > 0 || !stored->is_loaded;
+    bool matters = rights_decide_access(stored->rights) || !stored->is_loaded;
     bool is_doubtful = matters && clock_mono_ms() >= a->valid_ms;
     a->doubt_ms = matters && !is_doubtful ? a->valid_ms : 0;
     if (stored->is_doubtful != is_doubtful) a->version++;
@@ -570,7 +570,7 @@ replog_status access_check_group(struct server *s, const struct rpc_call *call,
     char text[ACLS_REFUSAL_BYTES] = "";
     if (!s->access) return REPLOG_OK;
     access_lock(s->access);
-    if (rights_count(s->access->stored.rights))
+    if (rights_decide_access(s->access->stored.rights))
         (void)access_identify_locked(s->access, call, &caller, NULL);
     for (; caller.acls.rights && operations && !text[0]; operations &= operations - 1) {
         const struct verdict v =

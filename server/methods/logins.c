@@ -255,7 +255,8 @@ static uint64_t confirm(struct logins *l, const struct users_and_acls *stored, u
     STAILQ_CONCAT(&l->asking, &l->arrived);
     mutex_unlock(&l->lock);
     bool is_awaited = !STAILQ_EMPTY(&l->asking);
-    if (!is_awaited && !rights_count(stored->rights) && !stored->is_doubtful) return WORKER_SLEEPS;
+    if (!is_awaited && !rights_decide_access(stored->rights) && !stored->is_doubtful)
+        return WORKER_SLEEPS;
     uint64_t due_ms = l->asked_ms + (has_failed                          ? RETRY_MS
                                      : is_awaited || stored->is_doubtful ? SPACING_MS
                                                                          : CONFIRM_MS);

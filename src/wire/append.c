@@ -338,6 +338,19 @@ void append_encode_reply(struct buffer *out, const struct append_reply *reply) {
     pb_put_varint(out, PB_APPEND_REPLY_ACTUAL_SEQ, reply->actual_seq);
 }
 
+void append_encode_throttle(struct buffer *out, uint64_t wait_ms) {
+    pb_put_varint(out, PB_APPEND_REPLY_THROTTLE_MS, wait_ms);
+}
+
+uint64_t append_find_throttle(struct slice reply) {
+    struct pb_reader at = pb_read(reply.data, reply.size_bytes);
+    struct pb_field f;
+    uint64_t wait_ms = 0;
+    if (reply.size_bytes && reply.data[0] >> 3 == PB_APPEND_REPLY_THROTTLE_MS && pb_next(&at, &f))
+        (void)pb_get_u64(&f, &wait_ms);
+    return wait_ms;
+}
+
 static bool take_reply_field(const struct pb_field *f, struct append_reply *reply) {
     replog_append_result *r = &reply->result;
     const uint32_t max_durable_on = sizeof r->durable_on / sizeof r->durable_on[0];

@@ -95,6 +95,10 @@ struct append_reply {
 /* Sets the error for a reply with failed_condition, and returns its status. */
 replog_status append_describe_rejection(uint32_t condition, uint64_t actual_seq, replog_error *err);
 void append_encode_reply(struct buffer *out, const struct append_reply *reply);
+/* Encodes a reply that answers no append, but reports that a quota holds the stream. */
+void append_encode_throttle(struct buffer *out, uint64_t wait_ms);
+/* Returns wait_ms of such a reply; 0 for any other one. */
+uint64_t append_find_throttle(struct slice reply);
 /* Returns false if the message is malformed or has no valid seqs. */
 bool append_decode_reply(const uint8_t *bytes, size_t size_bytes, struct append_reply *reply);
 

@@ -24,7 +24,7 @@ from user_sites import CLOSED, WRONG_LOGIN, Site, or_closed, token_of
 DENIED, UNKNOWN = "PERMISSION_DENIED", "UNAUTHENTICATED"
 ANN, BOB = token_of("ann"), token_of("bob")
 LIMIT_S = 5  # of a revocation
-WARNING = "passwords and ACLs are back as of"
+WARNING = "ACLs and quotas are back as of"
 
 
 def with_readers(site):

@@ -89,7 +89,7 @@ class AlignTimeRequest(_message.Message):
     def __init__(self, dry_run: bool = ..., offset_ms: _Optional[int] = ..., stop: bool = ...) -> None: ...
 
 class AppendReply(_message.Message):
-    __slots__ = ["actual_seq", "bundle_bytes", "durable_on", "failed_condition", "first_seq", "further_seqs", "last_seq", "no_kv", "no_lease", "no_log", "sequence", "term"]
+    __slots__ = ["actual_seq", "bundle_bytes", "durable_on", "failed_condition", "first_seq", "further_seqs", "last_seq", "no_kv", "no_lease", "no_log", "sequence", "term", "throttle_ms"]
     ACTUAL_SEQ_FIELD_NUMBER: _ClassVar[int]
     BUNDLE_BYTES_FIELD_NUMBER: _ClassVar[int]
     DURABLE_ON_FIELD_NUMBER: _ClassVar[int]
@@ -102,6 +102,7 @@ class AppendReply(_message.Message):
     NO_LOG_FIELD_NUMBER: _ClassVar[int]
     SEQUENCE_FIELD_NUMBER: _ClassVar[int]
     TERM_FIELD_NUMBER: _ClassVar[int]
+    THROTTLE_MS_FIELD_NUMBER: _ClassVar[int]
     actual_seq: int
     bundle_bytes: int
     durable_on: _containers.RepeatedScalarFieldContainer[int]
@@ -114,7 +115,8 @@ class AppendReply(_message.Message):
     no_log: bool
     sequence: int
     term: int
-    def __init__(self, first_seq: _Optional[int] = ..., last_seq: _Optional[int] = ..., term: _Optional[int] = ..., durable_on: _Optional[_Iterable[int]] = ..., sequence: _Optional[int] = ..., failed_condition: _Optional[int] = ..., actual_seq: _Optional[int] = ..., no_log: bool = ..., no_kv: bool = ..., no_lease: bool = ..., bundle_bytes: _Optional[int] = ..., further_seqs: _Optional[_Iterable[int]] = ...) -> None: ...
+    throttle_ms: int
+    def __init__(self, first_seq: _Optional[int] = ..., last_seq: _Optional[int] = ..., term: _Optional[int] = ..., durable_on: _Optional[_Iterable[int]] = ..., sequence: _Optional[int] = ..., failed_condition: _Optional[int] = ..., actual_seq: _Optional[int] = ..., no_log: bool = ..., no_kv: bool = ..., no_lease: bool = ..., bundle_bytes: _Optional[int] = ..., further_seqs: _Optional[_Iterable[int]] = ..., throttle_ms: _Optional[int] = ...) -> None: ...
 
 class AppendRequest(_message.Message):
     __slots__ = ["ack", "acked_below", "batch", "bundle", "cluster_id", "conditions", "hidden", "job", "log", "producer_codec", "records", "sequence", "session"]

@@ -36,6 +36,8 @@ static void share(struct rights *t, struct right *entry) {
         bool is_first = t->n_names == 0 || !is_of_same_user(t->items[t->n - 1], entry);
         t->n_names += is_first;
         t->n_users += !right_is_mark(entry) && (is_first || right_is_mark(t->items[t->n - 1]));
+    } else if (right_is_quota(entry)) {
+        t->n_quotas++;
     } else {
         t->n_acls++;
     }
