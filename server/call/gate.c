@@ -1,4 +1,4 @@
-#include "server/methods/gate.h"
+#include "server/call/gate.h"
 
 void gate_init(struct gate *gate, uint64_t limit) {
     atomic_store(&gate->limit, limit);
