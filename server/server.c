@@ -28,6 +28,7 @@
 #include "server/call/limits.h"
 #include "server/methods/logins.h"
 #include "server/call/needs.h"
+#include "server/call/throttle.h"
 #include "server/certificates.h"
 #include "server/cores.h"
 #include "server/kafka/port.h"
@@ -116,6 +117,7 @@ static void follow_names(struct server *s) {
 static void on_tick(void *user) {
     follow_names(user);
     forward_tick(user);
+    throttle_tick(user);
     appends_tick(user);
     logins_tick(user);
     kafka_tick(user);

@@ -8,6 +8,7 @@
 #include "server/call/access_rules.h"
 #include "server/call/grants.h"
 #include "server/call/state.h"
+#include "server/call/usage.h"
 
 /* Creates s->access, with the file that the options name. Fails like access_rules_read, with
  * RESOURCE_EXHAUSTED, or with INVALID_ARGUMENT for contradictory options. Not thread-safe. */
@@ -80,6 +81,7 @@ struct access_client {
     char *grants;
     struct caller_acls acls; /* has a reference to its table */
     bool has_only_acls, is_anonymous;
+    bool is_token, is_user;
     char name[ACCESS_CALLER_BYTES];
 };
 /* Finds its rights, unless the rules are unchanged. Fails like access_identify, or with
@@ -107,6 +109,16 @@ enum { ACCESS_PRINCIPAL_BYTES = 2 + 2 * (64 + RPC_NAME_BYTES + 2 * RPC_SUBJECT_B
 /* Writes the value of the header replog-principal. Returns false if the caller has no ACLs. */
 bool access_write_principal(struct server *s, const struct rpc_call *call,
                             char text[ACCESS_PRINCIPAL_BYTES]);
+/* Both return the caller for the quotas, like usage_open. That of a forwarded call is in the header
+ * replog-usage. */
+struct caller access_open_caller(struct server *s, const struct rpc_call *call);
+struct caller access_open_client(struct server *s, const struct access_client *client,
+                                 struct slice client_id);
+enum { ACCESS_USAGE_BYTES = ACCESS_PRINCIPAL_BYTES + 2 * USAGE_NAME_BYTES };
+/* Writes the value of that header. */
+void access_write_usage(struct server *s, const struct rpc_call *call,
+                        char text[ACCESS_USAGE_BYTES]);
+bool access_has_forwarded_caller(const struct rpc_call *call);
 enum { ACCESS_OWNER_BYTES = 33 };
 /* Writes the value of the header replog-owner. */
 void access_write_owner(struct session_owner owner, char text[ACCESS_OWNER_BYTES]);

@@ -24,6 +24,8 @@ static replog_status copy_rights(struct access_client *client, const struct acce
     (void)rights_ref(client->acls.rights);
     client->has_only_acls = caller->has_only_acls;
     client->is_anonymous = caller->is_anonymous;
+    client->is_token = caller->is_token;
+    client->is_user = caller->is_user;
     return REPLOG_OK;
 }
 
@@ -62,8 +64,11 @@ replog_status access_review_client(struct server *s, struct access_client *clien
 /* ---- Forwarded calls */
 
 static char *put_hex(char *at, const char *text) {
-    do at += snprintf(at, 3, "%02x", (unsigned char)*text);
-    while (*text++);
+    do {
+        *at++ = "0123456789abcdef"[(unsigned char)*text >> 4];
+        *at++ = "0123456789abcdef"[*text & 15];
+    } while (*text++);
+    *at = '\0';
     return at;
 }
 
@@ -87,7 +92,8 @@ bool access_write_principal(struct server *s, const struct rpc_call *call,
 
 /* The four texts end within `bytes`, whatever the header has. */
 static struct principal read_principal(const char *header, char bytes[ACCESS_PRINCIPAL_BYTES]) {
-    size_t n = min_u64(strlen(header + 1), ACCESS_PRINCIPAL_BYTES) / 2;
+    size_t n = min_u64(strlen(header + 1), ACCESS_USAGE_BYTES) / 2;
+    _Static_assert(ACCESS_USAGE_BYTES / 2 + 4 <= ACCESS_PRINCIPAL_BYTES, "the texts must end");
     memset(bytes, 0, ACCESS_PRINCIPAL_BYTES);
     for (size_t i = 0; i < n; i++)
         bytes[i] = (char)strtoul((char[]){header[1 + 2 * i], header[2 + 2 * i], 0}, NULL, 16);
@@ -144,4 +150,71 @@ bool access_client_may_name(const struct access_client *client, enum acl_resourc
     return (resource == ACL_TOPIC ? grants_level : grants_id_level)(rights.grants, name) >=
                ROLE_READ &&
            rights_judge(rights, resource, name, ACL_DESCRIBE).acl.permission != ACL_DENY;
+}
+
+/* ---- Callers for the quotas. The header replog-usage is like replog-principal, with the client id
+ * in the place of the peer. */
+
+enum { USAGE_OF_EXEMPT = 'e', USAGE_OF_BOUND = 'b' };
+
+static struct principal user_of(const struct access_caller *caller,
+                                const struct rpc_identity *identity, bool *is_exempt) {
+    *is_exempt = !caller->is_anonymous && caller->role >= ROLE_ADMIN;
+    return caller->is_anonymous ? (struct principal){QUOTA_ANONYMOUS, "", "", ""}
+                                : access_principal(caller, identity, "");
+}
+
+/* Returns the names of the other side, which point into *caller. Its `peer` is the client id. */
+static struct principal identify(struct server *s, const struct rpc_call *call,
+                                 struct access_caller *caller, bool *is_exempt) {
+    const char *client_id = rpc_call_metadata(call, "replog-client");
+    caller->is_anonymous = true;
+    if (s->access) {
+        access_lock(s->access);
+        (void)access_identify_locked(s->access, call, caller, NULL);
+        mutex_unlock(&s->access->lock);
+    }
+    struct principal user = user_of(caller, rpc_call_identity(call), is_exempt);
+    if (client_id) user.peer = client_id;
+    return user;
+}
+
+void access_write_usage(struct server *s, const struct rpc_call *call,
+                        char text[ACCESS_USAGE_BYTES]) {
+    struct access_caller caller;
+    char client_id[USAGE_NAME_BYTES] = "";
+    bool is_exempt;
+    const struct principal p = identify(s, call, &caller, &is_exempt);
+    memcpy(client_id, p.peer, strnlen(p.peer, sizeof client_id - 1));
+    text[0] = is_exempt ? USAGE_OF_EXEMPT : USAGE_OF_BOUND;
+    (void)put_hex(put_hex(put_hex(put_hex(text + 1, client_id), p.name), p.subject),
+                  p.java_subject);
+}
+
+bool access_has_forwarded_caller(const struct rpc_call *call) {
+    const char *header = rpc_call_metadata(call, "replog-usage");
+    return header && *header && rpc_call_metadata(call, "replog-forwarded");
+}
+
+struct caller access_open_caller(struct server *s, const struct rpc_call *call) {
+    const char *header =
+        access_has_forwarded_caller(call) ? rpc_call_metadata(call, "replog-usage") : NULL;
+    struct access_caller caller;
+    char bytes[ACCESS_PRINCIPAL_BYTES];
+    bool is_exempt = header && *header == USAGE_OF_EXEMPT;
+    const struct principal p =
+        header ? read_principal(header, bytes) : identify(s, call, &caller, &is_exempt);
+    return usage_open(s, p, slice_of_text(p.peer), is_exempt);
+}
+
+struct caller access_open_client(struct server *s, const struct access_client *client,
+                                 struct slice client_id) {
+    struct access_caller caller = {.role = client->role,
+                                   .is_anonymous = client->is_anonymous,
+                                   .is_token = client->is_token,
+                                   .is_user = client->is_user};
+    bool is_exempt;
+    memcpy(caller.name, client->name, sizeof caller.name);
+    const struct principal user = user_of(&caller, client->identity, &is_exempt);
+    return usage_open(s, user, client_id, is_exempt);
 }

@@ -10,6 +10,7 @@
 #include "rpc/call_cause.h"
 #include "server/call/access.h"
 #include "server/call/forward.h"
+#include "server/call/throttle.h"
 #include "wire/append.h"
 
 enum { DEADLINE_MARGIN_MS = 30 };
@@ -47,6 +48,7 @@ void server_answer(struct rpc_call *call, struct buffer *reply) {
     if (reply->failed) {
         rpc_finish(call, REPLOG_RESOURCE_EXHAUSTED, "out of memory");
     } else {
+        throttle_count_reply(call, reply->size_bytes);
         (void)rpc_send(call, &(struct rpc_piece){reply->data, reply->size_bytes, NULL}, 1);
         rpc_finish(call, REPLOG_OK, NULL);
     }

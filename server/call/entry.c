@@ -20,12 +20,17 @@ replog_status forwards_start(struct server *s, replog_error *err) {
     s->forwards = calloc(1, sizeof *s->forwards);
     if (!s->forwards) return error_no_memory(err, "the forwarded calls");
     mutex_init(&s->forwards->lock);
-    return REPLOG_OK;
+    mutex_init(&s->forwards->held_lock);
+    TAILQ_INIT(&s->forwards->held);
+    return usage_start(s, err);
 }
 
 void forwards_free(struct server *s) {
     if (!s->forwards) return;
     bundles_tick(&s->forwards->waiting_bundles); /* releases their calls */
+    throttle_release(s, true);
+    usage_free(s);
+    mutex_destroy(&s->forwards->held_lock);
     mutex_destroy(&s->forwards->lock);
     free(s->forwards);
     s->forwards = NULL;
@@ -118,6 +123,11 @@ static struct call_context *call_context_new(const struct entry *e, struct rpc_c
     return p;
 }
 
+static void call_context_free(void *memory) {
+    usage_close(&((struct call_context *)memory)->throttle.caller);
+    free(memory);
+}
+
 static void log_call(const struct entry *e, const struct rpc_call *call, struct slice request) {
     char text[768];
     request_describe(e->method->path, request, text, sizeof text);
@@ -127,6 +137,15 @@ static void log_call(const struct entry *e, const struct rpc_call *call, struct 
 void forward_log_call(const struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
     const struct call_context *p = rpc_call_attached(call);
     log_call(p->entry, call, (struct slice){bytes, size_bytes});
+}
+
+/* Passes the first request to the handlers of this member. If it is held, they also get it after a
+ * change of the leader, because they check the rights of an append. */
+static void serve_first(struct call_context *p, struct slice request) {
+    const enum throttled outcome = throttle_request(p, request);
+    p->throttle.holds_first = outcome == THROTTLE_HOLDS;
+    p->is_refused = outcome != THROTTLE_PASSES;
+    if (!p->is_refused) p->entry->handlers.message(p->call, request.data, request.size_bytes);
 }
 
 static void begin(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
@@ -154,7 +173,8 @@ static void begin(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes
     if (stored.size_bytes > 0) memcpy(p->log, stored.data, stored.size_bytes);
     p->log[stored.size_bytes] = '\0';
     p->is_renamed = stored.size_bytes < log.size_bytes;
-    rpc_call_attach(call, p); /* before the check, so that scope_review cannot miss the call */
+    /* This precedes the check, so that scope_review cannot miss the call. */
+    rpc_call_attach(call, p, call_context_free);
     p->is_refused = checks_scope && scope_permit(call, request, log, &err) != REPLOG_OK;
     if (p->is_refused) {
         refuse(call, &err);
@@ -165,8 +185,9 @@ static void begin(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes
     if (e->is_administrative) log_call(e, call, request);
     p->is_refused = !(e->method->flags & METHOD_ALWAYS) && !needs_require(e->s, call, NEED_LOOP);
     if (p->is_refused) return;
+    throttle_identify(p);
     if (is_here || !p->may_forward || e->is_read)
-        e->handlers.message(call, bytes, size_bytes);
+        serve_first(p, request);
     else
         forward_begin(p);
 }
@@ -181,12 +202,22 @@ static void pass_request(struct rpc_call *call, const uint8_t *bytes, size_t siz
         p->entry->handlers.message(call, bytes, size_bytes);
 }
 
+/* A bundle arrives again after each pause. */
+static bool is_new_here(const struct call_context *p) {
+    return !p->is_relayed && !p->is_refused && !(p->bundles && p->bundles->at.n_left);
+}
+
 static void on_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
     struct call_context *p = rpc_call_attached(call);
+    const struct slice message = {bytes, size_bytes};
     if (!p)
         begin(call, bytes, size_bytes);
+    else if (p->throttle.holds_first)
+        serve_first(p, message);
+    else if (is_new_here(p) && throttle_request(p, message) != THROTTLE_PASSES)
+        return;
     else if (p->bundles)
-        bundles_receive(p->bundles, (struct slice){bytes, size_bytes}, pass_request);
+        bundles_receive(p->bundles, message, pass_request);
     else
         pass_request(call, bytes, size_bytes);
 }

@@ -28,6 +28,7 @@ enum method_flag {
     METHOD_ALWAYS = 1 << 8,
     /* It changes nothing. A member that lacks its need forwards it to the leader (needs_admit). */
     METHOD_READS = 1 << 9,
+    METHOD_CONSUMES = 1 << 10, /* its replies count for the quota of consumers (throttle.h) */
     /* It belongs to the service Logs (scope.h). For a named log, a grant can replace the role. */
     METHOD_OF_LOGS = 1 << 11,
     /* It concerns sessions, which serve all logs. A grant for any log can replace the role. */

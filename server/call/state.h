@@ -27,6 +27,7 @@ struct inventory_meter;
 struct kafka_port;
 struct logins;
 struct status_cache;
+struct usage;
 
 /* The first field of all objects that rpc_call_user returns. In the first callback of a call this
  * is the server, later the object that the handler created for the call. */
@@ -64,6 +65,7 @@ struct server {
     struct appends *appends;
     struct archiver *archiver; /* NULL: the option archive is not set */
     struct forwards *forwards;
+    struct usage *usage;
     struct kafka_port *_Atomic kafka; /* NULL before kafka_start */
     carry_fn *carry;                  /* set before `kafka` */
     struct reads *reads;

@@ -12,6 +12,7 @@
 #include "server/kafka/records/fetch_session.h"
 #include "server/kafka/connections/frames.h"
 #include "server/kafka/connections/loans.h"
+#include "server/kafka/connections/quotas.h"
 #include "server/kafka/connections/replies.h"
 #include "server/kafka/connections/request.h"
 #include "server/kafka/topics/topics.h"
@@ -234,6 +235,7 @@ static void begin_request(struct connection *c, const struct api *api) {
     r->awaits_index = c->reads_store = api->flags & API_READS_STORE;
     r->is_bare = c->sasl == SASL_BARE;
     (r->is_bare ? take_bare : decode)(r);
+    if (!c->is_over) quotas_begin(r);
     count(r);
 }
 
@@ -245,6 +247,7 @@ static bool begin_next(struct connection *c) {
     const struct api *api = apis_find(c->sasl == SASL_BARE ? SASL_AUTHENTICATE_KEY : key, &i);
     if (api && (api->flags & API_OWN) && !c->tunnel) api = NULL;
     if (c->newest && !(api && (api->flags & API_OVERLAPS))) return false;
+    if (api && quotas_hold(c, quotas_kind_of(api))) return false;
     if (api && (api->flags & API_OVERLAPS) && frames_awaits_arena(c)) return false;
     /* Small replies have no reservation, so they must not pile up. */
     if (api && (api->flags & API_READS_STORE) && c->out.size_bytes > REPLIES_FREE_BYTES)
@@ -284,8 +287,9 @@ static uint64_t check_handshake(struct connection *c) {
 
 /* Closes the connection if its time has come. Otherwise returns when to look again. */
 static uint64_t check_end(struct connection *c) {
-    bool has_no_work = !c->newest && c->out.size_bytes == 0 && !is_muted(c);
+    bool has_no_work = !c->newest && c->out.size_bytes == 0 && !is_muted(c) && !c->held_ms;
     uint64_t end_ms = min_u64(c->moved_ms + IDLE_MS, check_handshake(c));
+    if (c->held_ms) c->moved_ms = c->out.size_bytes ? c->moved_ms : c->now_ms;
     if (c->doubt_ms) end_ms = min_u64(end_ms, max_u64(c->doubt_ms, c->now_ms + 1));
     if (has_no_work && !frames_is_complete(c)) crowd_end(c);
     if (has_no_work && c->closing_ms)
@@ -293,6 +297,7 @@ static uint64_t check_end(struct connection *c) {
     if (c->now_ms >= end_ms || (has_no_work && c->has_ended && !frames_is_complete(c)))
         connection_drop(c, NULL);
     if (has_no_work && !c->n_size) end_ms = min_u64(end_ms, waking_check(c));
+    if (c->held_ms) end_ms = min_u64(end_ms, c->held_ms);
     if (is_muted(c)) return min_u64(end_ms, c->muted_ms);
     return c->newest && c->newest->due_ms ? min_u64(end_ms, c->newest->due_ms) : end_ms;
 }
@@ -313,6 +318,7 @@ static bool serve(struct connection *c) {
     if (atomic_load(&c->eviction)) connection_drop(c, atomic_load(&c->eviction));
     if (atomic_load(&c->port->is_closed)) connection_reset(c, NULL);
     if (atomic_load(&c->port->is_draining)) connection_close_soon(c);
+    c->held_ms = 0;
     while (has_moved && !c->is_over && c->work_bytes < RUN_BYTES) {
         has_moved = c->n_requests > 1 && advance(STAILQ_FIRST(&c->requests));
         has_moved |= c->newest && advance(c->newest);
@@ -349,6 +355,7 @@ void connection_free(struct connection *c) {
     crowd_remove(c);
     mutex_destroy(&c->lock);
     access_client_free(&c->client);
+    usage_close(&c->caller);
     sasl_free(c);
     free(c->authorization);
     free(c);

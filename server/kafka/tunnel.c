@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "server/call/calls.h"
+#include "server/call/throttle.h"
 #include "server/kafka/apis.h"
 #include "server/kafka/connections/crowd.h"
 #include "server/kafka/connections/request.h"
@@ -254,6 +255,7 @@ static replog_status connect_locked(struct tunnel *t, struct rpc_call *call, rep
     }
     t->c->tunnel = &t->report;
     t->c->client = client;
+    t->c->caller = usage_copy(throttle_caller(call));
     /* The time sets the tickets of this leader apart from those of earlier ones. */
     t->ticket = max_u64(t->port->last_ticket + 1, clock_wall_us());
     t->port->last_ticket = t->ticket;

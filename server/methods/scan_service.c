@@ -12,6 +12,7 @@
 #include "server/call/forward.h"
 #include "server/call/needs.h"
 #include "server/call/scope.h"
+#include "server/call/throttle.h"
 #include "server/methods/services.h"
 #include "wire/scan.h"
 
@@ -19,6 +20,7 @@ enum {
     MAX_SCANS = 64, /* HOLDS_MAX must be higher */
     REPLY_BYTES = 256 << 10,
     TIMERS_MS = 1000, /* see awaits_timers */
+    QUIET_MS = 1000,  /* a scan that a quota holds sends an empty reply this often */
     STALL_MS = 60000, /* limit of the time for which a client reads nothing */
     /* The rate at which a client must read. Otherwise, a client with the role read could hold back
      * truncation for weeks. */
@@ -60,6 +62,8 @@ struct scan {
     uint64_t started_ms, as_of_seq;
     uint64_t n_left; /* of the limit */
     bool is_forwarded;
+    struct turn turn;           /* of the last pairs */
+    uint64_t held_ms, quiet_ms; /* when a quota was last counted, and reported */
 };
 
 struct scans {
@@ -241,6 +245,18 @@ static replog_status add_pairs(struct scan *scan, struct buffer *reply, replog_e
     return status;
 }
 
+static enum transfer_state await_quota(struct scan *scan, struct caller caller,
+                                       struct buffer *message) {
+    const uint64_t now_ms = clock_mono_ms();
+    usage_add(caller, USAGE_THROTTLED_MS + QUOTA_CONSUME, now_ms - scan->held_ms);
+    scan->held_ms = now_ms;
+    if (now_ms < scan->quiet_ms + QUIET_MS) return TRANSFER_WAITS;
+    scan->quiet_ms = now_ms;
+    atomic_store(&scan->sent_ms, now_ms);
+    scan_encode_end(message, scan->as_of_seq, scan->is_reversed);
+    return TRANSFER_MORE;
+}
+
 static enum transfer_state next(void *user, struct buffer *message, replog_error *err) {
     struct scan *scan = user;
     struct replica *r = scan->s->replica;
@@ -275,9 +291,14 @@ static enum transfer_state next(void *user, struct buffer *message, replog_error
         if (status == REPLOG_NOT_FOUND) return TRANSFER_FAILED; /* the log, not the next key */
         if (status == REPLOG_ABORTED) return TRANSFER_WAITS;
     }
+    const struct caller caller = status ? (struct caller){0} : throttle_caller(call);
+    if (usage_wait_ms(caller, QUOTA_CONSUME, scan->turn, scan->turn.end_ms))
+        return await_quota(scan, caller, message);
     if (status == REPLOG_OK) status = add_pairs(scan, message, err);
+    scan->turn = usage_charge(caller, QUOTA_CONSUME, message->size_bytes);
+    scan->held_ms = scan->quiet_ms = clock_mono_ms();
     atomic_fetch_add(&scan->patience_ms, (int64_t)(message->size_bytes / LEAST_BYTES_A_MS));
-    atomic_store(&scan->sent_ms, clock_mono_ms());
+    atomic_store(&scan->sent_ms, scan->held_ms);
     if (status == REPLOG_OK) return TRANSFER_MORE;
     free_snapshot(scan);
     if (status == REPLOG_DATA_LOSS) replica_report_store_damage(r, err);

@@ -9,6 +9,7 @@
 #include "server/call/access.h"
 #include "server/call/forward.h"
 #include "server/call/scope.h"
+#include "server/call/throttle.h"
 #include "server/call/unary.h"
 #include "server/methods/services.h"
 #include "wire/consumer.h"
@@ -97,7 +98,7 @@ static void work_message(struct rpc_call *call, const uint8_t *bytes, size_t siz
     r->n_leases = q.n_leases;
     if (q.reason_bytes) copy_reasons(r);
     memcpy(r->worker, q.worker, sizeof r->worker);
-    r->take = q.take;
+    r->take = throttle_is_early(call) ? 0 : q.take;
     r->takes_large = server_takes_large(call);
     r->wait_ms = q.wait_ms;
     ask(u);

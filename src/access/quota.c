@@ -1,6 +1,30 @@
 #include "access/quota.h"
 
-enum { VALUE_BYTES = 8 * QUOTA_KINDS };
+/* ---- Names */
+
+const char *quota_kind_name(enum quota_kind kind) {
+    return kind == QUOTA_PRODUCE ? "producer_byte_rate" : "consumer_byte_rate";
+}
+
+enum quota_kind quota_kind_of_name(struct slice name) {
+    enum quota_kind kind = QUOTA_PRODUCE;
+    while (kind < QUOTA_KINDS && !slice_is(name, quota_kind_name(kind))) kind++;
+    return kind;
+}
+
+static void print_part(const char *type, struct quota_part part, struct buffer *text) {
+    if (part.match == QUOTA_DEFAULT) part.name = slice_of_text("<default>");
+    if (part.match)
+        buffer_printf(text, "%s=%.*s ", type, (int)part.name.size_bytes,
+                      (const char *)part.name.data);
+}
+
+void quota_print(const struct quota *q, struct buffer *text) {
+    print_part("user", q->user, text);
+    print_part("client-id", q->client, text);
+    buffer_printf(text, q->rate ? "%s=%llu" : "%s deleted", quota_kind_name(q->kind),
+                  (unsigned long long)q->rate);
+}
 
 /* ---- Entries */
 
@@ -14,12 +38,13 @@ static uint8_t *put_part(uint8_t *at, struct quota_part part) {
 
 struct slice quota_key(const struct quota *q, uint8_t key[QUOTA_KEY_BYTES]) {
     key[0] = RIGHT_QUOTA;
-    return (struct slice){key, (size_t)(put_part(put_part(key + 1, q->user), q->client) - key)};
+    uint8_t *end = put_part(put_part(key + 1, q->user), q->client);
+    *end++ = (uint8_t)q->kind;
+    return (struct slice){key, (size_t)(end - key)};
 }
 
 void quota_encode(const struct quota *q, struct buffer *value) {
-    if (!q->rates[QUOTA_PRODUCE] && !q->rates[QUOTA_CONSUME]) return;
-    for (int kind = 0; kind < QUOTA_KINDS; kind++) buffer_u64(value, q->rates[kind]);
+    if (q->rate) buffer_u64(value, q->rate);
 }
 
 static bool take_part(struct cursor *c, struct quota_part *part) {
@@ -34,19 +59,20 @@ static bool take_part(struct cursor *c, struct quota_part *part) {
 
 bool quota_decode(const struct right *entry, struct quota *q) {
     struct cursor c = {.data = entry->key.data, .size_bytes = entry->key.size_bytes, .offset = 1};
-    if (!right_is_quota(entry) || entry->value.size_bytes != VALUE_BYTES) return false;
-    for (size_t kind = 0; kind < QUOTA_KINDS; kind++)
-        q->rates[kind] = get_u64(entry->value.data + 8 * kind);
-    return take_part(&c, &q->user) && take_part(&c, &q->client) && c.offset == c.size_bytes;
+    if (!right_is_quota(entry) || entry->value.size_bytes != sizeof q->rate) return false;
+    q->rate = get_u64(entry->value.data);
+    q->kind = (enum quota_kind)c.data[c.size_bytes - 1];
+    return take_part(&c, &q->user) && take_part(&c, &q->client) && c.offset + 1 == c.size_bytes &&
+           q->kind < QUOTA_KINDS;
 }
 
 /* ---- Precedence */
 
-static uint64_t rate_of(const struct rights *t, struct quota q, enum quota_kind kind) {
+static uint64_t rate_of(const struct rights *t, struct quota q) {
     uint8_t key[QUOTA_KEY_BYTES];
     if (max_u64(q.user.name.size_bytes, q.client.name.size_bytes) > QUOTA_MAX_NAME_BYTES) return 0;
     const struct right *entry = rights_find(t, quota_key(&q, key));
-    return entry && quota_decode(entry, &q) ? q.rates[kind] : 0;
+    return entry && quota_decode(entry, &q) ? q.rate : 0;
 }
 
 struct quota_limit quota_find(const struct rights *t, struct principal user, struct slice client,
@@ -55,10 +81,10 @@ struct quota_limit quota_find(const struct rights *t, struct principal user, str
     for (int u = QUOTA_NAMED; t && t->n_quotas && u >= QUOTA_ABSENT; u--)
         for (int c = QUOTA_NAMED; c >= (u ? QUOTA_ABSENT : QUOTA_DEFAULT); c--)
             for (size_t i = 0; i < (u == QUOTA_NAMED ? 3 : 1); i++) {
-                struct quota q = {.user.match = u, .client.match = c};
+                struct quota q = {.user.match = u, .client.match = c, .kind = kind};
                 if (u == QUOTA_NAMED) q.user.name = slice_of_text(names[i]);
                 if (c == QUOTA_NAMED) q.client.name = client;
-                const uint64_t rate = i && !names[i][0] ? 0 : rate_of(t, q, kind);
+                const uint64_t rate = i && !names[i][0] ? 0 : rate_of(t, q);
                 const enum quota_scope scope = !u  ? QUOTA_OF_CLIENT
                                                : c ? QUOTA_OF_PAIR
                                                    : QUOTA_OF_USER;

@@ -1,7 +1,7 @@
 /* quota.h: limits the bytes a second that callers produce and consume. The entities, their
- * precedence and their sharing are those of Kafka. The entry of an entity in rights.h is
+ * precedence and their sharing are those of Kafka. The entry of a quota in rights.h is
  *
- *   'q' USER CLIENT   the rate for producing (8), and that for consuming (8); 0: none
+ *   'q' USER CLIENT KIND   the rate (8)
  *
  * USER and CLIENT are each an enum quota_match, and for QUOTA_NAMED also the name and a NUL.
  *
@@ -15,7 +15,7 @@ enum quota_kind { QUOTA_PRODUCE, QUOTA_CONSUME, QUOTA_KINDS };
 enum quota_match { QUOTA_ABSENT, QUOTA_DEFAULT, QUOTA_NAMED };
 enum {
     QUOTA_MAX_NAME_BYTES = 255,
-    QUOTA_KEY_BYTES = 1 + 2 * (QUOTA_MAX_NAME_BYTES + 2),
+    QUOTA_KEY_BYTES = 2 + 2 * (QUOTA_MAX_NAME_BYTES + 2),
     QUOTA_BURST_MS = 500,       /* an idle caller saves up its rate for this time */
     QUOTA_MOST_DEBT_MS = 600000 /* no bytes wait for longer */
 };
@@ -27,12 +27,20 @@ struct quota_part {
 };
 struct quota {
     struct quota_part user, client; /* at most one of them is absent */
-    uint64_t rates[QUOTA_KINDS];
+    enum quota_kind kind;
+    uint64_t rate; /* 0: none */
 };
 
-/* Returns the key of the entity, which points into `key`. */
+/* Returns Kafka's name, such as "producer_byte_rate". */
+const char *quota_kind_name(enum quota_kind kind);
+/* Returns QUOTA_KINDS for any other name. */
+enum quota_kind quota_kind_of_name(struct slice name);
+/* Appends a text such as "user=billing client-id=<default> producer_byte_rate=1000". */
+void quota_print(const struct quota *q, struct buffer *text);
+
+/* Returns the key, which points into `key`. */
 struct slice quota_key(const struct quota *q, uint8_t key[QUOTA_KEY_BYTES]);
-/* Appends the value. That of a quota without any rate is empty, which deletes the entry. */
+/* Appends the value. That of a quota without a rate is empty, which deletes the entry. */
 void quota_encode(const struct quota *q, struct buffer *value);
 /* Returns false for any other entry. The names point into it. */
 bool quota_decode(const struct right *entry, struct quota *q);

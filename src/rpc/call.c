@@ -49,7 +49,7 @@ void rpc_call_unref(struct rpc_call *call) {
     metadata_free(call->trailers, call->n_trailers);
     free(call->text);
     free(call->close_text);
-    free(call->attached);
+    if (call->attached) call->release(call->attached);
     free(call);
     conn_unref(conn);
 }
@@ -82,7 +82,8 @@ void rpc_call_set_user(struct rpc_call *call, void *user) {
 void *rpc_call_user(const struct rpc_call *call) {
     return call->user;
 }
-void rpc_call_attach(struct rpc_call *call, void *memory) {
+void rpc_call_attach(struct rpc_call *call, void *memory, void (*release)(void *memory)) {
+    call->release = release;
     call->attached = memory;
 }
 void rpc_call_set_header(struct rpc_call *call, const char *name, const char *value) {

@@ -154,7 +154,7 @@ static bool has_work(const struct rpc_conn *conn) {
 static void fit_window(struct rpc_conn *conn, const struct rpc_call *call) {
     const struct rpc_conn_limits *limits = &conn->limits;
     if (!conn->server || conn->is_privileged || conn->state == CONN_DEAD) return;
-    uint64_t total = atomic_load(&limits->pool->bytes);
+    uint64_t total = atomic_load(&(call->is_aside ? limits->aside : limits->pool)->bytes);
     if (call->blocked && total > limits->max_total / WINDOW_SHRINKS_AT) {
         /* Before version 1.48, nghttp2 may never reopen a window that it has made smaller. */
         if (nghttp2_version(0x013000)) session_set_window(conn, WINDOW_MIN_BYTES);

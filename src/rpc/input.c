@@ -58,6 +58,10 @@ void input_move_to_pool(struct rpc_conn *conn, struct input_pool *pool) {
 
 static void budget_give_back(struct rpc_call *call, size_t less) {
     if (less == 0) return; /* on any thread: the last reference to a call is released */
+    if (call->is_aside) {
+        atomic_fetch_sub(&call->conn->limits.aside->bytes, less);
+        return;
+    }
     uint64_t before = atomic_fetch_sub(&call->conn->buffered, less);
     pool_change(call->conn->limits.pool, before, before - less);
 }
@@ -67,6 +71,12 @@ static void budget_give_back(struct rpc_call *call, size_t less) {
 static bool budget_take(struct rpc_call *call, size_t more) {
     struct rpc_conn *conn = call->conn;
     const struct rpc_conn_limits *limits = &conn->limits;
+    if (call->is_aside) {
+        bool fits =
+            atomic_fetch_add(&limits->aside->bytes, more) + more <= ASIDE_TIMES * limits->max_total;
+        if (!fits) budget_give_back(call, more);
+        return fits;
+    }
     if (atomic_load(&conn->buffered) + more > limits->max_bytes) return false;
     uint64_t before = atomic_fetch_add(&conn->buffered, more);
     if (change_limited(limits->pool, before, before + more) > limits->max_total) {
@@ -90,7 +100,7 @@ static size_t message_size(const uint8_t *p) {
 /* Reserves room for the first pending message, if it is large. Returns false at the limit. */
 static bool reserve_large(struct rpc_call *call) {
     const struct rpc_conn_limits *limits = &call->conn->limits;
-    if (!limits->pool || pending_bytes(call) < MESSAGE_PREFIX_BYTES) return true;
+    if (!limits->pool || call->is_aside || pending_bytes(call) < MESSAGE_PREFIX_BYTES) return true;
     size_t size = message_size(call->pending + call->pending_at);
     if (size <= LARGE_BYTES || size <= call->large_bytes || size > limits->max_message_bytes)
         return true;
@@ -106,11 +116,33 @@ static bool reserve_large(struct rpc_call *call) {
     return true;
 }
 
-void input_drop(struct rpc_call *call) {
+static void uncount_pending(struct rpc_call *call) {
     budget_give_back(call, usual_part(call, call->pending_capacity));
     if (call->large_pool) atomic_fetch_sub(&call->large_pool->large_bytes, call->large_bytes);
     call->large_pool = NULL;
     call->large_bytes = 0;
+}
+
+void rpc_set_aside(struct rpc_call *call) {
+    struct rpc_conn *conn = call->conn;
+    if (atomic_exchange(&call->goes_aside, true)) return;
+    mutex_lock(&conn->mu);
+    if (call->stalled && conn->state != CONN_DEAD) {
+        conn_add_ready(conn, call, READY_RESUME);
+        conn_schedule(conn);
+    }
+    mutex_unlock(&conn->mu);
+}
+
+static void follow_aside(struct rpc_call *call) {
+    if (call->is_aside || !atomic_load_explicit(&call->goes_aside, memory_order_relaxed)) return;
+    uncount_pending(call);
+    call->is_aside = true;
+    atomic_fetch_add(&call->conn->limits.aside->bytes, call->pending_capacity);
+}
+
+void input_drop(struct rpc_call *call) {
+    uncount_pending(call);
     free(call->pending);
     call->pending = NULL;
     call->pending_at = call->pending_size = call->pending_capacity = 0;
@@ -126,6 +158,7 @@ static void compact_pending(struct rpc_call *call) {
 /* Copies bytes to `pending`. Returns RESOURCE_EXHAUSTED if a memory limit would be exceeded, and
  * UNAVAILABLE if out of memory. */
 static replog_status append_pending(struct rpc_call *call, const uint8_t *data, size_t n) {
+    follow_aside(call);
     size_t need = pending_bytes(call) + n;
     if (call->pending_size + n > call->pending_capacity) compact_pending(call);
     if (need > call->pending_capacity) {
@@ -285,6 +318,7 @@ static size_t deliver_from(struct rpc_call *call, const uint8_t *data, size_t n)
         call->keeps_message = false;
         deliver_message(call, data + at, size);
         if (!call->keeps_message) at = next;
+        if (call->keeps_message && !call->route->client_stream) call->n_messages--;
     }
     return at;
 }
@@ -336,6 +370,7 @@ static void report_arriving(struct rpc_call *call) {
 }
 
 static void give_back(struct rpc_call *call) {
+    follow_aside(call);
     size_t keep = call->blocked && !atomic_load(&call->drop_input) ? pending_bytes(call) : 0;
     if (call->held_bytes <= keep) return;
     call->credit_bytes += call->held_bytes - keep;

@@ -101,9 +101,9 @@ bool rpc_call_is_encrypted(const struct rpc_call *call);
 /* Applies the limit of `is_reader` (struct rpc_permission) to a server's call. Returns false, after
  * ending the call, if it is reached. Only in the first callback. */
 bool rpc_call_may_last(struct rpc_call *call);
-/* Attaches memory from malloc to a server's call, which frees it when the last reference to the
- * call is released. Only in the first callback, and only once. */
-void rpc_call_attach(struct rpc_call *call, void *memory);
+/* Attaches memory to a server's call, which passes it to `release` with the last reference to the
+ * call. Only in the first callback, and only once. */
+void rpc_call_attach(struct rpc_call *call, void *memory, void (*release)(void *memory));
 /* Adds an entry to the headers of a server's reply. Both strings must outlive the call. Only in the
  * first callback, and only once. */
 void rpc_call_set_header(struct rpc_call *call, const char *name, const char *value);
@@ -166,8 +166,11 @@ void rpc_cancel(struct rpc_call *call);
 void rpc_pause(struct rpc_call *call);
 void rpc_resume(struct rpc_call *call);
 /* Returns true if the call is paused. The present message then counts as undelivered, and arrives
- * again after rpc_resume. Only for the handler `message` of a server's stream. */
+ * again after rpc_resume. Only for the handler `message` of a server. */
 bool rpc_keep_if_paused(struct rpc_call *call);
+/* Declares that a call may stay paused for long. Its undelivered messages then share a limit with
+ * other such calls, and take no memory of the rest. Only for a server. */
+void rpc_set_aside(struct rpc_call *call);
 
 /* ---- Server --------------------------------------------------------------------------------- */
 

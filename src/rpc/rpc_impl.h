@@ -41,6 +41,7 @@ enum {
      * than this part of their limit. */
     WINDOW_MAX_BYTES = 4 * 1024 * 1024,
     WINDOW_MIN_BYTES = 64 * 1024,
+    ASIDE_TIMES = 8, /* the limit of the calls that are set aside, as a multiple of max_total */
     WINDOW_SHRINKS_AT = 4,
     FLOOD_BURST = 10000,
     FLOOD_PER_S = 2000 /* limits of useless frames: see session_take_token */
@@ -66,12 +67,13 @@ struct input_pool {
     _Atomic uint64_t large_bytes;   /* reserved for large messages, and not part of the others */
 };
 struct rpc_conn_limits {
-    size_t send_queue_bytes; /* limit of the send queue of one call */
-    uint64_t max_bytes;      /* limit of undelivered bytes of this connection */
-    struct input_pool *pool; /* the undelivered bytes of all connections; NULL: not counted */
-    uint64_t max_total;      /* limit of pool->limited_bytes */
-    uint32_t max_streams;    /* limit of concurrent calls */
-    uint32_t window_bytes;   /* what the peer may send ahead on each call; 0: WINDOW_MAX_BYTES */
+    size_t send_queue_bytes;  /* limit of the send queue of one call */
+    uint64_t max_bytes;       /* limit of undelivered bytes of this connection */
+    struct input_pool *pool;  /* the undelivered bytes of all connections; NULL: not counted */
+    uint64_t max_total;       /* limit of pool->limited_bytes */
+    struct input_pool *aside; /* has the `bytes` of the calls that are set aside instead */
+    uint32_t max_streams;     /* limit of concurrent calls */
+    uint32_t window_bytes;    /* what the peer may send ahead on each call; 0: WINDOW_MAX_BYTES */
     uint32_t max_message_bytes, max_metadata_bytes; /* limits of what the peer sends */
     uint32_t handshake_ms; /* timeout for connecting, and then the same for the peer's SETTINGS */
     uint32_t keepalive_ms;
@@ -288,7 +290,10 @@ struct rpc_call {
     struct rpc_metadata metadata[METADATA_MAX];
     uint32_t n_metadata;
     atomic_bool hides_metadata;
-    void *_Atomic attached;      /* freed with the call */
+    void *_Atomic attached; /* passed to `release` with the call */
+    void (*release)(void *memory);
+    atomic_bool goes_aside;      /* see rpc_set_aside */
+    bool is_aside;               /* the thread that delivers has seen that */
     struct rpc_call *visit_next; /* for rpc_server_each_call */
 
     /* Read by all threads. */

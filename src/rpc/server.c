@@ -24,7 +24,7 @@ enum { RESERVED_CALLS = 8 };
 enum { FEW_UNSENT_BYTES = 256, RECOUNT_MS = 1000 };
 
 /* Undelivered bytes are limited separately for each kind of connection. */
-enum pool { POOL_NEW, POOL_CLIENTS, POOL_PRIVILEGED, N_POOLS };
+enum pool { POOL_NEW, POOL_CLIENTS, POOL_PRIVILEGED, POOL_ASIDE, N_POOLS };
 
 enum { N_STATUSES = REPLOG_UNAUTHENTICATED + 1 };
 struct ended_calls {
@@ -350,6 +350,7 @@ static void set_limits(struct rpc_server *server, const struct rpc_server_option
         .send_queue_bytes = o->send_queue_bytes ? o->send_queue_bytes : MIB,
         .max_bytes = o->max_connection_bytes ? o->max_connection_bytes : 16 * MIB,
         .pool = &server->pools[POOL_NEW],
+        .aside = &server->pools[POOL_ASIDE],
         .max_total = o->max_total_bytes ? o->max_total_bytes : 32 * MIB,
         .handshake_ms = o->handshake_ms ? o->handshake_ms : 3000,
         .keepalive_ms = o->keepalive_ms ? o->keepalive_ms : 10000};

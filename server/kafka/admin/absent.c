@@ -13,27 +13,6 @@ static enum kafka_error refuse(struct request *r, enum acl_operation operation,
     return error;
 }
 
-/* ---- Quotas */
-
-enum step describe_client_quotas_begin(struct request *r) {
-    struct kafka_describe_client_quotas_reply *out = r->out; /* begins as an empty list */
-    out->error_code = rights_need_cluster(r, ACL_DESCRIBE_CONFIGS);
-    return STEP_DONE;
-}
-
-enum step alter_client_quotas_begin(struct request *r) {
-    const struct kafka_alter_client_quotas_request *in = r->in;
-    struct kafka_alter_client_quotas_reply *out = r->out;
-    struct slice message = {0};
-    enum kafka_error error =
-        refuse(r, ACL_ALTER_CONFIGS, KAFKA_INVALID_REQUEST, "replog has no quotas", &message);
-    if (!KAFKA_FILL(&r->arena, out->entries, in->entries.n)) return STEP_DONE;
-    for (size_t i = 0; i < in->entries.n; i++)
-        out->entries.items[i] = (struct kafka_altered_quota){
-            error, message, {in->entries.items[i].entity.items, in->entries.items[i].entity.n}};
-    return STEP_DONE;
-}
-
 /* ---- Delegation tokens */
 
 static enum kafka_error refuse_token(struct request *r) {

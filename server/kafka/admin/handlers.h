@@ -6,7 +6,7 @@
 
 step_fn metadata_begin, describe_topic_partitions_begin, find_coordinator_begin;
 step_fn describe_cluster_begin, describe_quorum_begin, describe_log_dirs_begin, elect_leaders_begin;
-step_fn describe_client_quotas_begin, alter_client_quotas_begin, alter_replica_log_dirs_begin;
+step_fn alter_replica_log_dirs_begin;
 step_fn create_delegation_token_begin, renew_delegation_token_begin, expire_delegation_token_begin;
 step_fn describe_delegation_token_begin, update_features_begin, unregister_broker_begin;
 step_fn alter_partition_reassignments_begin, list_partition_reassignments_begin;

@@ -14,6 +14,7 @@
 #include "server/kafka/records/fetch_session.h"
 #include "server/kafka/connections/frames.h"
 #include "server/kafka/connections/loans.h"
+#include "server/kafka/connections/quotas.h"
 #include "server/kafka/connections/replies.h"
 #include "server/kafka/connections/request.h"
 #include "server/kafka/records/steering.h"
@@ -106,6 +107,8 @@ static enum step finish(struct request *r) {
     }
     steering_note_reply(r, is_redirected);
     stats_add(&r->c->port->fetched_bytes, x->size_bytes);
+    quotas_count_fetch(r, x->size_bytes);
+    ((struct kafka_fetch_reply *)r->out)->throttle_time_ms = quotas_throttle_ms(r);
     if (x->session && !r->arena.failed) fetch_session_reply(r);
     return STEP_DONE;
 }
@@ -137,6 +140,7 @@ static enum step check_offsets(struct request *r) {
             p->error = KAFKA_OFFSET_OUT_OF_RANGE;
     }
     if (r->has_recent_index && !leaves_backlog(x, 0)) x->is_full = true; /* `finish` begins again */
+    if (!quotas_fetch_bytes(r)) x->is_full = true;
     if (!x->is_at_follower && !x->is_steered) x->target = steering_choose(r, x->list);
     x->is_steered = true;
     if (x->session && x->target) fetch_session_wake_all(x->session);

@@ -4,6 +4,7 @@
 #include "server/kafka/records/fetch_read.h"
 
 #include "server/kafka/connections/loans.h"
+#include "server/kafka/connections/quotas.h"
 #include "server/kafka/connections/replies.h"
 #include "server/kafka/connections/request.h"
 #include "kafka/batches/packed.h"
@@ -37,6 +38,7 @@ static void find_limit(const struct request *r, const struct partition *p, struc
     g->is_scarce = atomic_load(&r->c->port->held_bytes) > PORT_HELD_BYTES / 2;
     size_t room_bytes = min_u64(asked_bytes > 0 ? (size_t)asked_bytes : 0,
                                 g->is_scarce ? SCARCE_REPLY_BYTES : REPLY_BYTES);
+    room_bytes = min_u64(room_bytes, quotas_fetch_bytes(r));
     room_bytes -= min_u64(g->others_bytes, room_bytes);
     g->limit_bytes = min_u64(own_bytes > 0 ? (size_t)own_bytes : 0, room_bytes);
     g->fills_reply = g->limit_bytes == room_bytes;

@@ -60,6 +60,8 @@ static replog_status send_portion(struct read_outlet *o, struct blob *shared, st
 bool read_outlet_send(struct read_outlet *o, struct blob *shared, struct buffer *own,
                       size_t share_bytes) {
     size_t left_bytes = shared ? shared->size_bytes : own->size_bytes;
+    const bool has_records = left_bytes > 0;
+    if (has_records) o->turn = usage_charge(throttle_caller(o->call), QUOTA_CONSUME, left_bytes);
     uint64_t n_writable;
     replog_status status;
     rpc_limit_queue(o->call, 2 * share_bytes);
@@ -74,5 +76,5 @@ bool read_outlet_send(struct read_outlet *o, struct blob *shared, struct buffer 
     o->has_extras = false;
     o->sent_seq = o->next_seq;
     o->sent_ms = clock_mono_ms();
-    return status == REPLOG_OK;
+    return status == REPLOG_OK && !(has_records && o->turn.end_ms);
 }

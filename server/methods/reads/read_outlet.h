@@ -3,7 +3,7 @@
 #ifndef SERVER_METHODS_READS_READ_OUTLET_H
 #define SERVER_METHODS_READS_READ_OUTLET_H
 
-#include "server/call/state.h"
+#include "server/call/throttle.h"
 #include "wire/read.h"
 
 enum {
@@ -27,18 +27,24 @@ struct read_outlet {
      * needs_writable. */
     _Atomic uint64_t n_writable;
     uint64_t needs_writable;
+    struct turn turn; /* of the last records */
 };
 
 /* Returns the size of a reply that keeps n calls with slow clients within READ_QUEUED_BYTES. */
 size_t read_outlet_share(uint64_t n);
 /* Sends the records in `shared`, or if that is NULL those in `own`, and the position. Uses several
  * replies if one would be too large. Empties `own`. The send queue is full with two replies of
- * share_bytes. Returns false if it is, or if the call has ended. */
+ * share_bytes. Returns false if it is, if the call has ended, or if a quota holds further records. */
 bool read_outlet_send(struct read_outlet *o, struct blob *shared, struct buffer *own,
                       size_t share_bytes);
 /* Returns true while the client has to receive earlier replies. */
 static inline bool read_outlet_is_full(const struct read_outlet *o) {
     return atomic_load(&o->n_writable) < o->needs_writable;
+}
+
+/* Returns the time for which a quota holds further records. */
+static inline uint64_t read_outlet_wait_ms(const struct read_outlet *o) {
+    return usage_wait_ms(throttle_caller(o->call), QUOTA_CONSUME, o->turn, o->turn.end_ms);
 }
 
 /* Returns what a read needs while this member has records for it. */

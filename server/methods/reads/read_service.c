@@ -21,7 +21,10 @@ enum {
     SEARCHED_BYTES = 1 << 20,
     LARGE_BYTES = 1 << 20, /* a reply with large records; see send_chunk */
     /* If more streams read by themselves, they give up their buffers after each run. */
-    MAX_BUFFERED = 256
+    MAX_BUFFERED = 256,
+    /* While a quota holds a read, it looks for a change this often, and sends its position. */
+    HELD_LOOK_MS = 250,
+    HELD_QUIET_MS = 1000
 };
 
 enum run_result { RUN_PARK, RUN_AGAIN };
@@ -452,6 +455,19 @@ static enum run_result send_more(struct read *r, size_t share_bytes) {
     return RUN_AGAIN;
 }
 
+/* Returns true if a quota holds the stream, which then keeps no buffers for long. */
+static bool awaits_quota(struct read *r) {
+    struct read_outlet *o = &r->live.out;
+    const uint64_t wait_ms = read_outlet_wait_ms(o);
+    if (!wait_ms) {
+        o->turn.end_ms = 0;
+        return false;
+    }
+    if (wait_ms > HELD_LOOK_MS) drop_buffers(r);
+    if (clock_mono_ms() >= o->sent_ms + HELD_QUIET_MS) (void)send_chunk(r, READ_CHUNK_BYTES);
+    return true;
+}
+
 static enum run_result run_once(struct read *r, bool indexed) {
     struct read_outlet *o = &r->live.out;
     struct server *s = r->s;
@@ -481,6 +497,7 @@ static enum run_result run_once(struct read *r, bool indexed) {
         return RUN_PARK;
     }
     if (!needs_require(s, o->call, read_own_need(&o->ask))) return give_up(r);
+    if (awaits_quota(r)) return RUN_PARK;
     uint64_t n_live = live_count(s->reads->live), n_all = stats_get(&s->stats.reads_open);
     uint64_t n_own = n_all > n_live ? n_all - n_live : 1;
     if (r->seeks_offset) return find_offset(r, read_outlet_share(n_own));
@@ -507,12 +524,21 @@ static void read_run(struct task *task) {
         return;
     }
     enum run_result result = run_once(r, indexed);
+    const struct read_outlet *o = &r->live.out;
+    const bool is_held = !r->has_joined && !r->over && o->turn.end_ms && !read_outlet_is_full(o) &&
+                         indexed && rpc_call_is_open(o->call);
+    const uint64_t held_ms = is_held ? min_u64(read_outlet_wait_ms(o), HELD_LOOK_MS) : 0;
+    if (held_ms) usage_add(throttle_caller(o->call), USAGE_THROTTLED_MS + QUOTA_CONSUME, held_ms);
     /* ask_index may release a reference, but the task keeps its own until it sees `closed`. */
     // NOLINTBEGIN(clang-analyzer-unix.Malloc)
     mutex_lock(&r->lock);
-    bool again = result == RUN_AGAIN || r->state == RUNNING_AGAIN;
+    bool again = result == RUN_AGAIN || r->state == RUNNING_AGAIN || is_held;
+    struct read_workers *workers = replica_read_workers(r->s->replica, READ_BULK);
     r->state = again ? QUEUED : PARKED;
-    if (again) read_workers_push(replica_read_workers(r->s->replica, READ_BULK), &r->task);
+    if (held_ms)
+        read_workers_push_later(workers, &r->task, held_ms);
+    else if (again)
+        read_workers_push(workers, &r->task);
     mutex_unlock(&r->lock);
     // NOLINTEND(clang-analyzer-unix.Malloc)
 }

@@ -1,0 +1,152 @@
+#include "server/call/throttle.h"
+
+#include <stdio.h>
+
+#include "base/clock.h"
+#include "server/call/calls.h"
+#include "server/call/forward_impl.h"
+#include "wire/append.h"
+#include "wire/work.h"
+
+enum {
+    UNARY_MS = 5000, /* limit of the wait of a call that consumes */
+    STREAM_MS = 1000 /* the same for a stream, whose handler paces the later replies */
+};
+
+static enum quota_kind kind_of(const struct method *method) {
+    return method->flags & (METHOD_APPENDS | METHOD_IMPORTS) ? QUOTA_PRODUCE
+           : method->flags & METHOD_CONSUMES                 ? QUOTA_CONSUME
+                                                             : QUOTA_KINDS;
+}
+
+struct caller throttle_caller(const struct rpc_call *call) {
+    const struct call_context *p = rpc_call_attached(call);
+    return p ? p->throttle.caller : (struct caller){0};
+}
+
+void throttle_count_reply(const struct rpc_call *call, size_t size_bytes) {
+    const struct call_context *p = rpc_call_attached(call);
+    if (p && kind_of(p->entry->method) == QUOTA_CONSUME)
+        (void)usage_charge(p->throttle.caller, QUOTA_CONSUME, size_bytes);
+}
+
+bool throttle_is_early(const struct rpc_call *call) {
+    const struct throttle *t = &((const struct call_context *)rpc_call_attached(call))->throttle;
+    return usage_wait_ms(t->caller, QUOTA_CONSUME, t->turn, t->turn.begin_ms) > 0;
+}
+
+/* ---- Requests */
+
+void throttle_identify(struct call_context *p) {
+    if (!(p->entry->method->flags & METHOD_PRIVILEGED))
+        p->throttle.caller = access_open_caller(p->entry->s, p->call);
+}
+
+struct turn throttle_count(struct call_context *p, size_t size_bytes) {
+    const enum quota_kind kind = kind_of(p->entry->method);
+    const struct caller caller = p->throttle.caller;
+    if (kind == QUOTA_PRODUCE) return usage_charge(caller, kind, size_bytes);
+    if (kind == QUOTA_CONSUME) return usage_peek(caller, kind);
+    usage_add(caller, USAGE_OTHER_REQUESTS, 1);
+    return (struct turn){0};
+}
+
+/* Returns true, after ending the call, if a unary append would miss its deadline in the queue. */
+static bool refuses(struct call_context *p) {
+    if (p->entry->is_stream || kind_of(p->entry->method) != QUOTA_PRODUCE) return false;
+    const struct turn turn = usage_peek(p->throttle.caller, QUOTA_PRODUCE);
+    const uint64_t deadline_ms = turn.begin_ms ? server_deadline_ms(p->call) : 0;
+    if (!deadline_ms || turn.begin_ms + THROTTLE_MARGIN_MS < deadline_ms) return false;
+    char text[200];
+    (void)snprintf(text, sizeof text,
+                   "the caller's quota of %llu bytes a second would hold this append beyond its "
+                   "deadline: allow more time, or see 'replog quota list'",
+                   (unsigned long long)turn.rate);
+    server_fail(p->call,
+                &(struct failure){.status = REPLOG_RESOURCE_EXHAUSTED,
+                                  .text = text,
+                                  .outcome = REPLOG_OUTCOME_NOT_APPLIED},
+                true);
+    return true;
+}
+
+/* Returns until when the present request waits; 0: it does not. Leases never wait. */
+static uint64_t find_end_ms(const struct call_context *p, struct slice request) {
+    const unsigned flags = p->entry->method->flags;
+    const uint64_t begin_ms = p->throttle.turn.begin_ms;
+    struct work_ask work;
+    if (!begin_ms || !(flags & METHOD_CONSUMES)) return begin_ms;
+    if ((flags & METHOD_WORKS) &&
+        (work_decode_request(request.data, request.size_bytes, &work, NULL, NULL) || work.n_leases))
+        return 0;
+    const uint64_t now_ms = clock_mono_ms();
+    const uint64_t left_ms = max_u64(rpc_call_deadline_ms(p->call), now_ms) - now_ms;
+    return min_u64(begin_ms,
+                   now_ms + min_u64(left_ms / 2, flags & METHOD_STREAM_OUT ? STREAM_MS : UNARY_MS));
+}
+
+void throttle_report(struct rpc_call *call, uint64_t wait_ms) {
+    struct buffer out = {0};
+    if (!rpc_call_metadata(call, "replog-throttle") && !access_has_forwarded_caller(call)) return;
+    append_encode_throttle(&out, wait_ms);
+    if (!out.failed) (void)rpc_send(call, &(struct rpc_piece){out.data, out.size_bytes, NULL}, 1);
+    buffer_free(&out);
+}
+
+enum throttled throttle_request(struct call_context *p, struct slice request) {
+    struct throttle *t = &p->throttle;
+    if (t->is_paid) {
+        t->is_paid = false;
+        return THROTTLE_PASSES;
+    }
+    if (refuses(p)) return THROTTLE_REFUSES;
+    t->turn = throttle_count(p, request.size_bytes);
+    t->end_ms = find_end_ms(p, request);
+    if (!t->end_ms) return THROTTLE_PASSES;
+    struct forwards *f = p->entry->s->forwards;
+    t->is_paid = true;
+    t->counted_ms = clock_mono_ms();
+    rpc_set_aside(p->call);
+    rpc_pause(p->call);
+    (void)rpc_keep_if_paused(p->call);
+    if (p->entry->is_stream)
+        throttle_report(p->call, max_u64(t->end_ms, t->counted_ms + 1) - t->counted_ms);
+    (void)rpc_call_ref(p->call);
+    mutex_lock(&f->held_lock);
+    TAILQ_INSERT_TAIL(&f->held, p, throttle.link);
+    mutex_unlock(&f->held_lock);
+    return THROTTLE_HOLDS;
+}
+
+/* ---- Time */
+
+void throttle_release(struct server *s, bool releases_all) {
+    struct forwards *f = s->forwards;
+    struct held_calls due = TAILQ_HEAD_INITIALIZER(due);
+    mutex_lock(&f->held_lock);
+    const uint64_t now_ms = TAILQ_EMPTY(&f->held) ? 0 : clock_mono_ms();
+    for (struct call_context *p = TAILQ_FIRST(&f->held), *next; p; p = next) {
+        struct throttle *t = &p->throttle;
+        const enum quota_kind kind = kind_of(p->entry->method);
+        next = TAILQ_NEXT(p, throttle.link);
+        usage_add(t->caller, USAGE_THROTTLED_MS + kind, now_ms - t->counted_ms);
+        t->counted_ms = now_ms;
+        if (!releases_all && rpc_call_is_open(p->call) && (f->is_here || !p->entry->needs_leader) &&
+            usage_wait_ms(t->caller, kind, t->turn, t->end_ms))
+            continue;
+        TAILQ_REMOVE(&f->held, p, throttle.link);
+        TAILQ_INSERT_TAIL(&due, p, throttle.link);
+    }
+    mutex_unlock(&f->held_lock);
+    for (struct call_context *p = TAILQ_FIRST(&due), *next; p; p = next) {
+        struct rpc_call *call = p->call;
+        next = TAILQ_NEXT(p, throttle.link);
+        rpc_resume(call);
+        rpc_call_unref(call); /* may free `p` */
+    }
+}
+
+void throttle_tick(struct server *s) {
+    usage_tick(s);
+    throttle_release(s, replica_is_draining(s->replica));
+}

@@ -1,0 +1,72 @@
+#include "server/kafka/connections/quotas.h"
+
+enum {
+    PATIENCE_MS = 5000,  /* limit of a wait of which the client knows nothing, or that of a fetch */
+    LOOK_MS = 250,       /* for a new quota or another leader */
+    FETCHES_A_SECOND = 4 /* with smaller replies, the consumers of a quota take turns */
+};
+
+static uint64_t wait_ms(const struct connection *c, enum quota_kind kind) {
+    const struct throttled_kind *t = &c->throttled[kind];
+    return usage_wait_ms(c->caller, kind, t->turn, t->turn.end_ms);
+}
+
+bool quotas_hold(struct connection *c, enum quota_kind kind) {
+    if (kind == QUOTA_KINDS) return false;
+    struct throttled_kind *t = &c->throttled[kind];
+    if (!t->has_begun && !t->turn.rate) {
+        t->turn = usage_peek(c->caller, kind);
+        t->turn.end_ms = min_u64(t->turn.end_ms, c->now_ms + PATIENCE_MS);
+    }
+    uint64_t left_ms = c->closing_ms ? 0 : wait_ms(c, kind);
+    if (!left_ms) return false;
+    if (!t->since_ms) t->since_ms = c->now_ms;
+    if (kind == QUOTA_CONSUME ? c->now_ms >= t->since_ms + PATIENCE_MS
+                              : !replica_topics(c->port->s->replica).leads)
+        return false;
+    c->held_ms = c->now_ms + min_u64(left_ms, LOOK_MS);
+    return true;
+}
+
+/* Java waits by itself, so the time counts when it is announced. */
+static void charge(struct connection *c, enum quota_kind kind, size_t size_bytes) {
+    c->throttled[kind].turn = usage_charge(c->caller, kind, size_bytes);
+    usage_add(c->caller, USAGE_THROTTLED_MS + kind, wait_ms(c, kind));
+}
+
+void quotas_begin(struct request *r) {
+    struct connection *c = r->c;
+    const enum quota_kind kind = quotas_kind_of(r->api);
+    if (!c->tunnel && c->client.version &&
+        (c->caller_version != c->client.version ||
+         !usage_has_client(c->caller, r->header.client_id))) {
+        usage_close(&c->caller);
+        c->caller = access_open_client(r->s, &c->client, r->header.client_id);
+        c->caller_version = c->client.version;
+    }
+    if (kind == QUOTA_KINDS) {
+        if (!c->tunnel) usage_add(c->caller, USAGE_OTHER_REQUESTS, 1);
+        return;
+    }
+    r->is_throttled = kind == QUOTA_CONSUME && !c->tunnel && wait_ms(c, kind) > 0;
+    c->throttled[kind].has_begun = true;
+    c->throttled[kind].since_ms = 0;
+    if (kind == QUOTA_PRODUCE && replica_topics(r->s->replica).leads)
+        charge(c, kind, r->frame.size_bytes);
+}
+
+size_t quotas_fetch_bytes(const struct request *r) {
+    const uint64_t rate = r->c->throttled[QUOTA_CONSUME].turn.rate;
+    return r->is_throttled ? 0 : rate ? rate / FETCHES_A_SECOND + 1 : SIZE_MAX;
+}
+
+void quotas_count_fetch(struct request *r, size_t size_bytes) {
+    if (r->is_throttled)
+        usage_add(r->c->caller, USAGE_REQUESTS + QUOTA_CONSUME, 1);
+    else
+        charge(r->c, QUOTA_CONSUME, size_bytes);
+}
+
+int64_t quotas_throttle_ms(const struct request *r) {
+    return (int64_t)wait_ms(r->c, quotas_kind_of(r->api));
+}
