@@ -6,7 +6,6 @@
 #define SERVER_CALL_USAGE_H
 
 #include "access/quota.h"
-#include "server/call/gate.h"
 #include "server/call/state.h"
 
 enum {

@@ -10,7 +10,7 @@
 #include "server/call/calls.h"
 #include "server/call/forward.h"
 #include "server/call/scope.h"
-#include "server/call/gate.h"
+#include "server/methods/gate.h"
 #include "server/methods/pace.h"
 #include "server/methods/services.h"
 #include "server/topics/placing.h"

@@ -1,4 +1,4 @@
-#include "server/call/gate.h"
+#include "server/methods/gate.h"
 
 void gate_init(struct gate *gate, uint64_t limit) {
     atomic_store(&gate->limit, limit);

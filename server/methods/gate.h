@@ -1,7 +1,7 @@
 /* gate.h: limits the total size of work in flight. Work enters first; its source then waits until
  * the gate is half empty, if it is above its limit. Thread-safe. */
-#ifndef SERVER_CALL_GATE_H
-#define SERVER_CALL_GATE_H
+#ifndef SERVER_METHODS_GATE_H
+#define SERVER_METHODS_GATE_H
 
 #include <stdatomic.h>
 #include <sys/queue.h>
