@@ -248,6 +248,7 @@ static void on_writable(struct rpc_call *call) {
 static void on_closed(struct rpc_call *call, replog_status status, const char *text) {
     struct call_context *p = rpc_call_attached(call);
     if (!p) return;
+    throttle_closed(p);
     (void)atomic_fetch_sub(&p->entry->s->forwards->stored_bytes, p->size_bytes);
     if (p->is_refused || (p->may_forward && !forward_closed(p, status))) return;
     if (p->entry->handlers.closed) p->entry->handlers.closed(call, status, text);

@@ -93,29 +93,53 @@ void throttle_report(struct rpc_call *call, uint64_t wait_ms) {
     buffer_free(&out);
 }
 
-enum throttled throttle_request(struct call_context *p, struct slice request) {
-    struct throttle *t = &p->throttle;
-    if (t->is_paid) {
-        t->is_paid = false;
-        return THROTTLE_PASSES;
-    }
-    if (refuses(p)) return THROTTLE_REFUSES;
-    t->turn = throttle_count(p, request.size_bytes);
-    t->end_ms = find_end_ms(p, request);
-    if (!t->end_ms) return THROTTLE_PASSES;
-    struct forwards *f = p->entry->s->forwards;
-    t->is_paid = true;
-    t->counted_ms = clock_mono_ms();
+static void keep_request(struct call_context *p) {
+    p->throttle.is_paid = true;
     rpc_set_aside(p->call);
     rpc_pause(p->call);
     (void)rpc_keep_if_paused(p->call);
+}
+
+static void await_turn(struct call_context *p) {
+    struct forwards *f = p->entry->s->forwards;
+    struct throttle *t = &p->throttle;
+    keep_request(p);
+    t->counted_ms = clock_mono_ms();
     if (p->entry->is_stream)
         throttle_report(p->call, max_u64(t->end_ms, t->counted_ms + 1) - t->counted_ms);
     (void)rpc_call_ref(p->call);
     mutex_lock(&f->held_lock);
     TAILQ_INSERT_TAIL(&f->held, p, throttle.link);
     mutex_unlock(&f->held_lock);
+}
+
+static void resume(struct share_waiter *waiter) {
+    const char *at = (char *)waiter - offsetof(struct call_context, throttle.waiter);
+    rpc_resume(((const struct call_context *)(const void *)at)->call);
+}
+
+enum throttled throttle_request(struct call_context *p, struct slice request) {
+    struct throttle *t = &p->throttle;
+    struct shares *shares = usage_shares(p->entry->s);
+    if (!t->is_paid) {
+        if (refuses(p)) return THROTTLE_REFUSES;
+        t->turn = throttle_count(p, request.size_bytes);
+        t->end_ms = find_end_ms(p, request);
+        if (t->end_ms) await_turn(p);
+        if (t->is_paid) return THROTTLE_HOLDS;
+    }
+    t->is_paid = false;
+    t->has_share = p->entry->is_append && !t->has_share &&
+                   !shares_admit(shares, t->caller.share, request.size_bytes);
+    if (!t->has_share) return THROTTLE_PASSES;
+    keep_request(p);
+    t->waiter.resume = resume;
+    shares_wait(shares, t->caller.share, &t->waiter, request.size_bytes);
     return THROTTLE_HOLDS;
+}
+
+void throttle_closed(struct call_context *p) {
+    if (p->throttle.waiter.resume) shares_forget(usage_shares(p->entry->s), &p->throttle.waiter);
 }
 
 /* ---- Time */

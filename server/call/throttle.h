@@ -1,4 +1,5 @@
-/* throttle.h: holds the requests of replog's own port for the quotas of their caller (usage.h).
+/* throttle.h: holds the requests of replog's own port for the quotas of their caller (usage.h), and
+ * for its share of the leader (shares.h).
  *
  * An append waits until the earlier bytes of its quota have had their time. The size of a reply is
  * known only afterwards, so a call that consumes waits for earlier replies, and only for some time.

@@ -23,6 +23,7 @@ struct account {
     _Atomic uint64_t totals[USAGE_FIGURES];
     _Atomic uint64_t version;            /* of the quotas that `limits` are from */
     _Atomic uint64_t rates[QUOTA_KINDS]; /* of `limits` */
+    struct share share;
 
     /* Under the table's lock. */
     struct quota_limit limits[QUOTA_KINDS];
@@ -43,6 +44,7 @@ struct account {
 struct usage {
     _Atomic uint64_t version; /* rises with each change of `quotas` */
     uint64_t seed;
+    struct shares shares;
     struct mutex lock; /* guards all fields below */
     struct rights *quotas;
     uint64_t sampled_ms;
@@ -153,11 +155,15 @@ struct caller usage_open(struct server *s, struct principal user, struct slice c
     mutex_lock(&all->lock);
     struct account *a = find_locked(all, QUOTA_OF_PAIR, user, counted_part(client), now_ms);
     mutex_unlock(&all->lock);
-    return (struct caller){a, is_exempt};
+    if (!a) return (struct caller){0};
+    const bool is_anonymous = strcmp(user.name, QUOTA_ANONYMOUS) == 0;
+    return (struct caller){a, &a->payers[is_anonymous ? QUOTA_OF_PAIR : QUOTA_OF_USER]->share,
+                           is_exempt};
 }
 
 struct caller usage_copy(struct caller caller) {
-    return (struct caller){ref(caller.account), caller.is_exempt};
+    (void)ref(caller.account);
+    return caller;
 }
 
 void usage_close(struct caller *caller) {
@@ -238,8 +244,13 @@ replog_status usage_start(struct server *s, replog_error *err) {
     if (!all) return error_no_memory(err, "the usage of callers");
     all->seed = clock_mono_ns() ^ clock_wall_us();
     mutex_init(&all->lock);
+    shares_init(&all->shares);
     TAILQ_INIT(&all->by_age);
     return REPLOG_OK;
+}
+
+struct shares *usage_shares(const struct server *s) {
+    return &s->usage->shares;
 }
 
 void usage_free(struct server *s) {

@@ -6,6 +6,7 @@
 #define SERVER_CALL_USAGE_H
 
 #include "access/quota.h"
+#include "server/call/shares.h"
 #include "server/call/state.h"
 
 enum {
@@ -23,6 +24,7 @@ enum usage_figure {
 /* The caller of a call or a connection. All zero: there is none, which all functions accept. */
 struct caller {
     struct account *account; /* has a reference */
+    struct share *share;     /* of its user; without credentials, of its client id */
     bool is_exempt;          /* a member or an administrator, whom no quota binds */
 };
 
@@ -31,6 +33,8 @@ replog_status usage_start(struct server *s, replog_error *err);
 void usage_free(struct server *s);
 /* Takes over the replica's quotas, and renews the rates. For its callback `tick`. */
 void usage_tick(struct server *s);
+
+struct shares *usage_shares(const struct server *s);
 
 /* Returns a caller, which is all zero if out of memory. Only QUOTA_MAX_NAME_BYTES of `client`
  * count, up to a NUL. */

@@ -54,6 +54,7 @@ static void free_oldest(struct connection *c) {
     loans_release(r);
     if (r->release) r->release(r);
     topics_release(r->topics);
+    usage_close(&r->caller);
     buffer_free(&r->frame);
     kafka_arena_free(&r->arena);
     free(r);
@@ -342,6 +343,7 @@ void connection_close(struct connection *c) {
     if (c->newest) leave(c->newest);
     gate_ticket_forget(&c->frame_ticket);
     gate_ticket_forget(&c->request_ticket);
+    quotas_forget(c);
     if (c->follows_logs) replica_follow_logs(c->port->s->replica, -1);
     buffer_free(&c->frame);
     buffer_free(&c->out);

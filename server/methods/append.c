@@ -10,8 +10,8 @@
 #include "server/call/calls.h"
 #include "server/call/forward.h"
 #include "server/call/scope.h"
-#include "server/methods/gate.h"
-#include "server/methods/pace.h"
+#include "server/call/throttle.h"
+#include "server/methods/append_impl.h"
 #include "server/methods/services.h"
 #include "server/topics/placing.h"
 #include "wire/append.h"
@@ -20,11 +20,9 @@
 
 enum {
     STREAM_MAX_INFLIGHT = 4096,
-    MIN_STREAMS = 1024, /* the limit of streams is at least this */
-    MAX_SPARE = 256,    /* limit of `spare`: completed appends that a stream keeps for reuse */
+    MAX_SPARE = 256, /* limit of `spare`: completed appends that a stream keeps for reuse */
     MAX_SPARE_OF_ALL = 8192,
     SPARE_BLOCK_BYTES = 4096,
-    SWEEP_MS = 15,       /* interval between two checks of the calls of parked appends */
     PARKED_UNTIL_MS = 50 /* a parked append is refused this long before its deadline */
 };
 _Static_assert(+STREAM_MAX_INFLIGHT < +BUNDLES_MAX_UNANSWERED,
@@ -65,7 +63,8 @@ struct append {
     struct blob *block;           /* its records; a small one is kept for reuse */
     struct blob *packed;          /* the same block for a compressed log; NULL: none */
     uint64_t bytes;
-    struct gate *gate; /* counts the bytes */
+    struct gate *gate;   /* counts the bytes */
+    struct share *share; /* likewise; NULL: none */
     /* Its conditions, followed by their keys and names; NULL: none */
     struct core_condition *conditions;
     struct core_naming *naming; /* NULL: none */
@@ -90,66 +89,6 @@ struct parked {
     struct rpc_call *call;
     struct core_event ev;
 };
-
-struct appends {
-    /* Count the bytes of appends in flight. Those with ACK level ALL wait while any member is
-     * unreachable. They have their own gate, so that they do not delay other appends. */
-    struct gate gate, gate_all;
-    struct gate gate_large; /* likewise for blocks above BLOCK_MAX_BYTES: two of 8 MiB fill it */
-    struct mutex lock;      /* taken before the lock of a stream */
-    LIST_HEAD(, append_stream) streams;
-    uint64_t n_streams;
-    _Atomic uint64_t max_streams, max_parked_bytes;
-    _Atomic uint64_t gate_bytes; /* the limit of `gate` while the links are fast enough */
-    atomic_uint spare_shares; /* number of spare appends that all streams together may keep now */
-    struct pace *pace;
-    uint64_t swept_ms; /* only used by appends_tick */
-};
-
-replog_status appends_start(struct server *s, replog_error *err) {
-    struct appends *all = calloc(1, sizeof *all);
-    if (all) all->pace = pace_new(s->pace_floor_ns);
-    if (!all || !all->pace) {
-        free(all);
-        return error_no_memory(err, "the appends");
-    }
-    gate_init(&all->gate, 0);
-    gate_init(&all->gate_all, 0);
-    gate_init(&all->gate_large, REPLOG_MAX_LARGE_BATCH_BYTES);
-    s->appends = all;
-    appends_set_limit(s);
-    mutex_init(&s->appends->lock);
-    return REPLOG_OK;
-}
-
-void appends_set_limit(struct server *s) {
-    /* the sum is below the replica's limit, so that streams are paused before appends are
-     * rejected */
-    atomic_store(&s->appends->gate_bytes, s->options.pending_bytes / 2);
-    atomic_store(&s->appends->gate.limit, s->options.pending_bytes / 2);
-    atomic_store(&s->appends->gate_all.limit, s->options.pending_bytes / 4);
-    atomic_store(&s->appends->max_parked_bytes, 2 * s->options.pending_bytes);
-    uint64_t streams = 2 * s->options.max_connections;
-    atomic_store(&s->appends->max_streams, streams > MIN_STREAMS ? streams : MIN_STREAMS);
-}
-
-uint64_t appends_inflight_bytes(struct server *s) {
-    return atomic_load(&s->appends->gate.inflight) + atomic_load(&s->appends->gate_all.inflight) +
-           atomic_load(&s->appends->gate_large.inflight) + pace_parked_bytes(s->appends->pace);
-}
-
-struct gate *appends_gate(struct server *s, bool is_oversized) {
-    return is_oversized ? &s->appends->gate_large : &s->appends->gate;
-}
-
-struct pace *appends_pace(struct server *s) {
-    return s->appends->pace;
-}
-
-bool appends_park(struct server *s, struct pace_flow *flow, struct pace_entry *entry) {
-    stats_add(&s->stats.appends_paced, 1);
-    return pace_park(s->appends->pace, flow, entry, s->appends->max_parked_bytes);
-}
 
 /* ---- Replies */
 
@@ -239,9 +178,14 @@ static void gate_hold(struct append_stream *st, struct gate *gate) {
 
 /* ---- Append */
 
+static void leave(const struct append *a) {
+    gate_leave(a->gate, a->bytes);
+    shares_leave(usage_shares(a->s), a->share, a->bytes);
+}
+
 static void unary_done(struct replica_request *request, const struct replica_reply *r) {
     struct append *a = (struct append *)(void *)request;
-    gate_leave(a->gate, a->bytes);
+    leave(a);
     if (r->status == REPLOG_OK && r->append.rejected.condition) {
         server_refuse_condition(a->call, &r->append.rejected);
     } else if (r->status == REPLOG_OK) {
@@ -293,9 +237,11 @@ static inline replog_status submit(struct append *a, const struct core_event *ev
     *gate = a->gate = ev->append.ack == ACK_ALL
                           ? &a->s->appends->gate_all
                           : appends_gate(a->s, ev->append.block->size_bytes > BLOCK_MAX_BYTES);
+    if (ev->append.ack == ACK_ALL) a->share = NULL;
+    shares_enter(usage_shares(a->s), a->share, a->bytes);
     gate_enter(a->gate, a->bytes); /* first, because the replica may complete the append at once */
     replog_status st = server_ask(a->s, &a->request, ev, call, err);
-    if (st != REPLOG_OK) gate_leave(a->gate, a->bytes);
+    if (st != REPLOG_OK) leave(a);
     return st;
 }
 
@@ -304,7 +250,7 @@ static bool cannot_wait(const struct pace_entry *entry);
 
 /* Parks an append. Pauses its stream until it leaves, so that no later one overtakes it. */
 static replog_status park(struct append *a, const struct core_event *ev, struct rpc_call *call,
-                          uint64_t cost, replog_error *err) {
+                          struct pace_flow *flow, uint64_t cost, replog_error *err) {
     struct server *s = a->s;
     struct append_stream *st = a->stream;
     struct parked *p = malloc(sizeof *p);
@@ -324,7 +270,7 @@ static replog_status park(struct append *a, const struct core_event *ev, struct 
         set_pause(st, PAUSE_PACE);
         mutex_unlock(&st->lock);
     }
-    if (appends_park(s, st ? &st->flow : NULL, &p->entry)) return REPLOG_OK;
+    if (appends_park(s, flow, &p->entry)) return REPLOG_OK;
     free(p); /* the stream ends with this error, and may stay paused */
     (void)error_set(err, REPLOG_RESOURCE_EXHAUSTED,
                     "too many appends with keys wait for the store: retry later");
@@ -408,8 +354,11 @@ static replog_status ask(struct append *a, const uint8_t *bytes, size_t size_byt
     ev.append.has_producer_codec = q.producer_codec;
     uint64_t cost =
         apply_cost_of(block.blob->data, block.flags, block.n_records, block.blob->size_bytes);
-    if (cost && !pace_admit(a->s->appends->pace, a->stream ? &a->stream->flow : NULL, cost))
-        return park(a, &ev, call, cost, err);
+    struct pace_flow *flow = a->stream ? &a->stream->flow : &(struct pace_flow){0};
+    a->share = throttle_caller(call).share;
+    if (cost && !flow->n_parked && a->share) flow->n_parked = &a->share->n_parked;
+    if (cost && !pace_admit(a->s->appends->pace, flow, cost))
+        return park(a, &ev, call, flow, cost, err);
     return submit(a, &ev, call, gate, err);
 }
 
@@ -526,7 +475,7 @@ static void stream_flush(struct append_stream *st) {
 static void stream_done(struct replica_request *request, const struct replica_reply *r) {
     struct append *a = (struct append *)(void *)request;
     struct append_stream *st = a->stream;
-    gate_leave(a->gate, a->bytes);
+    leave(a);
     keep_outcome(a, r);
     mutex_lock(&st->lock);
     a->done = true;
@@ -719,48 +668,6 @@ static void unpark(struct pace_entry *entry, replog_status status, const char *t
     else
         unpark_unary(p, status, &err);
     free(p);
-}
-
-static bool is_over(const struct pace_entry *entry) {
-    return entry->cannot_wait(entry);
-}
-
-void appends_sweep(struct server *s) {
-    for (struct pace_entry *list = pace_remove(s->appends->pace, is_over), *next; list;
-         list = next) {
-        next = list->next;
-        list->leave(list, REPLOG_RESOURCE_EXHAUSTED,
-                    "the store is too slow for this append with keys: retry later");
-    }
-}
-
-/* Lets only twice as much wait for the links as they have in flight. A new client then waits for a
- * fraction of a second, however much the others send. */
-static void follow_links(struct server *s) {
-    uint64_t bytes = replica_quorum_bytes(s->replica), most = atomic_load(&s->appends->gate_bytes);
-    atomic_store(&s->appends->gate.limit, bytes < most / 3 ? 3 * bytes : most);
-}
-
-void appends_tick(struct server *s) {
-    struct appends *all = s->appends;
-    if (!all) return;
-    follow_links(s);
-    const struct replica_stats *stats = replica_stats(s->replica);
-    struct pace_sample sample = {.now_ns = clock_mono_ns(),
-                                 .cost = stats_get(&stats->store_cost),
-                                 .busy_ns = stats_get(&stats->store_busy_ns),
-                                 .lags = replica_store_lags(s->replica)};
-    if (replica_is_draining(s->replica)) sample.lags.leads = false; /* it refuses all appends */
-    pace_tick(all->pace, &sample);
-    struct pace_entry *entry;
-    /* More bytes at once could exceed the limits of the replica. */
-    for (uint64_t bytes = 0; bytes <= all->gate.limit / 2 && (entry = pace_take(all->pace));) {
-        bytes += entry->size_bytes;
-        entry->leave(entry, REPLOG_OK, NULL);
-    }
-    if (sample.now_ns / 1000000 - all->swept_ms < SWEEP_MS) return;
-    all->swept_ms = sample.now_ns / 1000000;
-    appends_sweep(s);
 }
 
 void appends_free(struct server *s) {

@@ -107,10 +107,22 @@ static struct pace_entry *pop_locked(struct pace *p) {
     return first;
 }
 
+/* Returns the number of the streams that divide the share of the caller. */
+static uint64_t weight_locked(const struct pace_flow *flow) {
+    return flow && flow->n_parked ? *flow->n_parked + 1 : 1;
+}
+
+static void uncount_locked(struct pace *p, const struct pace_entry *entry) {
+    p->parked_bytes -= entry->size_bytes;
+    if (entry->n_parked) --*entry->n_parked;
+}
+
 /* Returns the virtual time at which an append would have had its share. */
 static uint64_t tag_locked(const struct pace *p, const struct pace_flow *flow, uint64_t cost) {
-    if (!flow || flow->tag == 0) return p->now_tag + cost;
-    return (flow->tag > p->now_tag - MAX_CREDIT ? flow->tag : p->now_tag - MAX_CREDIT) + cost;
+    const uint64_t weight = weight_locked(flow);
+    if (!flow || flow->tag == 0) return p->now_tag + weight * cost;
+    return max_u64(flow->tag, p->now_tag - min_u64(p->now_tag, weight * MAX_CREDIT)) +
+           weight * cost;
 }
 
 bool pace_admit(struct pace *p, struct pace_flow *flow, uint64_t cost) {
@@ -135,6 +147,9 @@ bool pace_park(struct pace *p, struct pace_flow *flow, struct pace_entry *entry,
     if (fits) {
         entry->tag = tag_locked(p, flow, entry->cost);
         entry->number = p->n_ever++;
+        entry->weighted_cost = weight_locked(flow) * entry->cost;
+        entry->n_parked = flow ? flow->n_parked : NULL;
+        if (entry->n_parked) ++*entry->n_parked;
         if (flow) flow->tag = entry->tag;
         p->parked_bytes += entry->size_bytes;
         push_locked(p, entry);
@@ -146,8 +161,8 @@ bool pace_park(struct pace *p, struct pace_flow *flow, struct pace_entry *entry,
 /* Advances the virtual time by one stream's share of an append that has left. If it jumped to the
  * tag, a small append would wait for all the large ones with the same tag. */
 static void advance_locked(struct pace *p, const struct pace_entry *entry) {
-    uint64_t tag = p->now_tag + entry->cost / (p->n + 1);
-    if (tag < entry->tag - entry->cost) tag = entry->tag - entry->cost;
+    uint64_t tag = p->now_tag + entry->weighted_cost / (p->n + 1);
+    if (tag < entry->tag - entry->weighted_cost) tag = entry->tag - entry->weighted_cost;
     if (tag > entry->tag) tag = entry->tag;
     if (tag > p->now_tag) p->now_tag = tag;
 }
@@ -158,7 +173,7 @@ struct pace_entry *pace_take(struct pace *p) {
     struct pace_entry *entry = p->n > 0 && has_room ? pop_locked(p) : NULL;
     if (entry) {
         p->debt += (double)entry->cost;
-        p->parked_bytes -= entry->size_bytes;
+        uncount_locked(p, entry);
         advance_locked(p, entry);
     }
     mutex_unlock(&p->lock);
@@ -176,7 +191,7 @@ struct pace_entry *pace_remove(struct pace *p, bool (*is_over)(const struct pace
             push_locked(p, entry);
             continue;
         }
-        p->parked_bytes -= entry->size_bytes;
+        uncount_locked(p, entry);
         entry->next = removed;
         removed = entry;
     }

@@ -3,6 +3,7 @@
  * Each append adds its cost (apply_cost_of) to a debt. Ticks reduce the debt at the measured speed
  * of the leader's store, and more slowly while a store lags. While the debt is high, appends are
  * parked. They leave in the order of fair queueing, so that a light writer passes heavy ones.
+ * Callers have equal shares, which their streams divide.
  *
  * Thread-safe. Has no clock. */
 #ifndef SERVER_METHODS_PACE_H
@@ -12,9 +13,11 @@
 
 struct pace;
 
-/* The state of one stream, guarded by the pace. All zero at first. */
+/* The state of one stream, guarded by the pace. Its owner sets n_parked, and `tag` begins at 0. */
 struct pace_flow {
     uint64_t tag; /* virtual time up to which the stream has used its share; 0: none */
+    uint32_t
+        *n_parked; /* counts the parked appends of its caller; NULL: it is a caller of its own */
 };
 
 /* The first field of a parked append. The caller sets the fields up to `cannot_wait`. */
@@ -24,6 +27,8 @@ struct pace_entry {
     void (*leave)(struct pace_entry *entry, replog_status status, const char *text);
     bool (*cannot_wait)(const struct pace_entry *entry);
     uint64_t tag, number;    /* the order of leaving */
+    uint64_t weighted_cost;  /* its part of the virtual time */
+    uint32_t *n_parked;      /* of its flow */
     struct pace_entry *next; /* in the result of pace_remove */
 };
 

@@ -27,7 +27,7 @@ void services_free(struct server *s);
 extern const struct rpc_handlers get_many_handlers;
 extern const struct rpc_handlers export_kept_handlers, import_kept_handlers;
 
-/* ---- basic_service.c, append.c */
+/* ---- basic_service.c, append.c, append_limits.c */
 
 replog_status appends_start(struct server *s, replog_error *err);
 /* Derives the limits of appends in flight from the options, also while appends run. */

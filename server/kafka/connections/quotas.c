@@ -1,5 +1,7 @@
 #include "server/kafka/connections/quotas.h"
 
+#include "server/kafka/connections/request.h"
+
 enum {
     PATIENCE_MS = 5000,  /* limit of a wait of which the client knows nothing, or that of a fetch */
     LOOK_MS = 250,       /* for a new quota or another leader */
@@ -11,8 +13,7 @@ static uint64_t wait_ms(const struct connection *c, enum quota_kind kind) {
     return usage_wait_ms(c->caller, kind, t->turn, t->turn.end_ms);
 }
 
-bool quotas_hold(struct connection *c, enum quota_kind kind) {
-    if (kind == QUOTA_KINDS) return false;
+static bool awaits_turn(struct connection *c, enum quota_kind kind) {
     struct throttled_kind *t = &c->throttled[kind];
     if (!t->has_begun && !t->turn.rate) {
         t->turn = usage_peek(c->caller, kind);
@@ -28,6 +29,39 @@ bool quotas_hold(struct connection *c, enum quota_kind kind) {
     return true;
 }
 
+static void resume(struct share_waiter *waiter) {
+    struct connection *c =
+        (struct connection *)(void *)((char *)waiter - offsetof(struct connection, share_waiter));
+    c->share_state = SHARE_GRANTED;
+    connection_wake(c);
+}
+
+static bool awaits_share(struct connection *c) {
+    struct shares *shares = usage_shares(c->port->s);
+    const size_t size_bytes = (size_t)kafka_get(c->size, sizeof c->size);
+    if (c->share_state == SHARE_NEEDED && shares_admit(shares, c->caller.share, size_bytes))
+        c->share_state = SHARE_GRANTED;
+    if (c->share_state == SHARE_NEEDED) {
+        c->share_state = SHARE_AWAITED;
+        c->share_waiter.resume = resume;
+        shares_wait(shares, c->caller.share, &c->share_waiter, size_bytes);
+    }
+    if (c->share_state == SHARE_GRANTED) return false;
+    c->held_ms = c->now_ms + LOOK_MS;
+    return true;
+}
+
+bool quotas_hold(struct connection *c, enum quota_kind kind) {
+    return kind != QUOTA_KINDS &&
+           (awaits_turn(c, kind) || (kind == QUOTA_PRODUCE && awaits_share(c)));
+}
+
+void quotas_forget(struct connection *c) {
+    shares_forget(usage_shares(c->port->s), &c->share_waiter);
+    c->share_waiter.resume = NULL;
+    c->share_state = SHARE_NEEDED;
+}
+
 /* Java waits by itself, so the time counts when it is announced. */
 static void charge(struct connection *c, enum quota_kind kind, size_t size_bytes) {
     c->throttled[kind].turn = usage_charge(c->caller, kind, size_bytes);
@@ -37,6 +71,7 @@ static void charge(struct connection *c, enum quota_kind kind, size_t size_bytes
 void quotas_begin(struct request *r) {
     struct connection *c = r->c;
     const enum quota_kind kind = quotas_kind_of(r->api);
+    quotas_forget(c);
     if (!c->tunnel && c->client.version &&
         (c->caller_version != c->client.version ||
          !usage_has_client(c->caller, r->header.client_id))) {
@@ -51,8 +86,10 @@ void quotas_begin(struct request *r) {
     r->is_throttled = kind == QUOTA_CONSUME && !c->tunnel && wait_ms(c, kind) > 0;
     c->throttled[kind].has_begun = true;
     c->throttled[kind].since_ms = 0;
-    if (kind == QUOTA_PRODUCE && replica_topics(r->s->replica).leads)
-        charge(c, kind, r->frame.size_bytes);
+    if (kind != QUOTA_PRODUCE) return;
+    r->caller = usage_copy(c->caller);
+    c->flow.n_parked = c->caller.share ? &c->caller.share->n_parked : NULL;
+    if (replica_topics(r->s->replica).leads) charge(c, kind, r->frame.size_bytes);
 }
 
 size_t quotas_fetch_bytes(const struct request *r) {

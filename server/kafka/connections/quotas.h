@@ -1,4 +1,5 @@
 /* quotas.h: counts the requests of a connection, and holds them for the quotas of its caller.
+ * A Produce also waits for its share of the leader (shares.h).
  *
  * As in Kafka, a request is served first. Its reply names the time that its bytes need, and the
  * next request of that kind waits until then, in the socket if it is large. A new connection first
@@ -11,6 +12,8 @@
 /* Returns true if the next request of this kind has to wait, and then sets the connection's
  * held_ms to the time of the next look. Accepts QUOTA_KINDS. */
 bool quotas_hold(struct connection *c, enum quota_kind kind);
+/* Ends the wait for a share. */
+void quotas_forget(struct connection *c);
 /* Finds the caller of a decoded request, and counts it. */
 void quotas_begin(struct request *r);
 /* Returns the limit for the records of a fetch. 0: it has waited for as long as a client permits,
