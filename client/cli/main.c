@@ -41,6 +41,7 @@ static const char usage[] =
     "Users and rights:\n"
     "  user        sets, deletes and lists the users with a password\n"
     "  acl         permits and denies access to topics, groups and named logs\n"
+    "  quota       limits the bytes a second of users and client ids\n"
     "\n"
     "Setting up and changing a cluster:\n"
     "  dev         runs a local cluster in the foreground\n"
@@ -118,6 +119,7 @@ static const struct command commands[] = {
     {"transaction", cmd_transaction, help_transaction, WHOLE_CLUSTER},
     {"user", cmd_user, help_user, WHOLE_CLUSTER},
     {"acl", cmd_acl, help_acl, WHOLE_CLUSTER},
+    {"quota", cmd_quota, help_quota, WHOLE_CLUSTER},
     {"session", cmd_session, help_session, WHOLE_CLUSTER},
     {"checkpoint", cmd_checkpoint, help_checkpoint, WHOLE_CLUSTER},
     {"truncate", cmd_truncate, help_truncate, ONE_LOG},

@@ -15,11 +15,11 @@ from http_port import scrape
 from kafka_clusters import add_port
 from kafka_wire import DENIED as TOPIC_DENIED
 from links import CLIENT, Links, address_of
-from named_logs import SMALL_WAL, Logs
+from named_logs import SMALL_WAL
 from operations import change, waits_at
 from small_disks import SMALL, fill, small_disk
 from stock_grpc import fails
-from user_sites import CLOSED, WRONG_LOGIN, Site, or_closed, token_of
+from user_sites import CLOSED, WRONG_LOGIN, Site, or_closed, token_of, turn_over_wal
 
 DENIED, UNKNOWN = "PERMISSION_DENIED", "UNAUTHENTICATED"
 ANN, BOB = token_of("ann"), token_of("bob")
@@ -257,19 +257,6 @@ def test_a_revocation_works_on_full_disks(t):
     check_revoked(site)
     equal([site.login(node, "bob") for node in site.c.nodes], [0] * 3, "the logins")
     check(is_full(), "the disks have space")
-
-
-def turn_over_wal(site):
-    """Appends until only the stores have the users and ACLs."""
-    def has_turned():
-        logs.fill("", 300)
-        site.c.cli("truncate", "--upto", site.c.status()["commit_seq"], "--yes").ok()
-        site.c.cli("checkpoint").ok()
-        return all(member.first_seq > seq for member in logs.status().members)
-
-    seq = site.c.status()["last_seq"]
-    logs = Logs(site.t, channel=site.channel(site.c.leader(), "client"))
-    wait(has_turned, 20, "short WALs")
 
 
 @pytest.mark.long

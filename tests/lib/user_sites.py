@@ -3,7 +3,7 @@
 import contextlib
 
 from certificates import Certificates
-from harness import Cluster, becomes, equal
+from harness import Cluster, becomes, equal, wait
 from kafka_clusters import add_port
 from kafka_wire import SASL_AUTHENTICATE, Connection, pack
 from named_logs import Logs
@@ -31,6 +31,19 @@ def or_closed(request):
         raise
     except OSError:
         return CLOSED
+
+
+def turn_over_wal(site):
+    """Appends until only the stores have the users, ACLs and quotas."""
+    def has_turned():
+        logs.fill("", 300)
+        site.c.cli("truncate", "--upto", site.c.status()["commit_seq"], "--yes").ok()
+        site.c.cli("checkpoint").ok()
+        return all(member.first_seq > seq for member in logs.status().members)
+
+    seq = site.c.status()["last_seq"]
+    logs = Logs(site.t, channel=site.channel(site.c.leader(), "client"))
+    wait(has_turned, 20, "short WALs")
 
 
 class Site:

@@ -76,6 +76,7 @@ int cmd_group(struct cli *cli, int argc, char **argv);
 int cmd_transaction(struct cli *cli, int argc, char **argv);
 int cmd_user(struct cli *cli, int argc, char **argv);
 int cmd_acl(struct cli *cli, int argc, char **argv);
+int cmd_quota(struct cli *cli, int argc, char **argv);
 int cmd_timer(struct cli *cli, int argc, char **argv);
 int cmd_log(struct cli *cli, int argc, char **argv);
 int cmd_session(struct cli *cli, int argc, char **argv);
@@ -96,7 +97,7 @@ extern const char help_append[], help_get[], help_scan[], help_read[], help_chec
     help_consumer[], help_session[], help_tls[], help_health[], help_top[], help_log_level[],
     help_log[], help_work[], help_archive[], help_timer[], help_group[], help_transaction[],
     help_upgrade[], help_align_time[], help_accept_gap[], help_erase[], help_topic[], help_user[],
-    help_acl[];
+    help_acl[], help_quota[];
 
 /* Parses options like getopt_long. `own` lists the options of the command. The options of all
  * commands (-e, --json, --timeout, --help) are processed here. Returns the `val` of an own option,

@@ -28,7 +28,8 @@ static const struct {
                {"benchmark perf", "bench"},
                {"cert certs ssl", "tls"},
                {"auth login password passwd", "user"},
-               {"grant revoke", "acl"}};
+               {"grant revoke", "acl"},
+               {"throttle limit limits", "quota"}};
 
 static void add_word(struct word_list *list, const char *word) {
     size_t n = strlen(list->text);

@@ -1,0 +1,253 @@
+/* replog quota: sets, lists and deletes the quotas of users and client ids. */
+#include "access/quota.h"
+#include "client/cli/access/password.h"
+#include "client/cli/common/verbs.h"
+#include "client/cli/topics/rows.h"
+
+const char help_quota[] =
+    "usage: replog quota set WHO [--produce SIZE] [--consume SIZE]\n"
+    "       replog quota list [WHO]\n"
+    "       replog quota delete WHO [--produce] [--consume]\n"
+    "\n"
+    "Manages Kafka's quotas for bytes, which apply on both ports. A caller above its rate is\n"
+    "slowed down, and gets no error. Members and administrators with credentials are exempt.\n"
+    "Changes need the role admin, or an ACL for ALTER_CONFIGS on the cluster. The list needs\n"
+    "DESCRIBE_CONFIGS.\n"
+    "\n"
+    "  set     sets one rate or both, and prints the quota\n"
+    "  list    prints USER<TAB>CLIENT<TAB>PRODUCE<TAB>CONSUME for each quota; with WHO, for\n"
+    "          those that have these parts\n"
+    "  delete  deletes both rates, or the one that is named, and prints what it has deleted\n"
+    "\n"
+    "WHO is a user, a client id, or one of each. For each rate, the most exact user decides,\n"
+    "and then the most exact client id:\n"
+    "      --user NAME       a user, a token, or the name or subject of a certificate. A caller\n"
+    "                        without credentials is ANONYMOUS\n"
+    "      --default-user    each user without a quota of its own, separately\n"
+    "      --client ID       the client id that a program sends\n"
+    "      --default-client  each client id without a quota of its own, separately\n"
+    "\n"
+    "The rates are sizes such as 10M:\n"
+    "      --produce SIZE  the bytes a second that WHO may write\n"
+    "      --consume SIZE  the bytes a second that WHO may read from each member\n"
+    "\n"
+    "JSON:\n"
+    "One object for each quota.\n"
+    "  user, client      a name, <default>, or null\n"
+    "  produce, consume  bytes a second, or null\n";
+
+#define VERBS   "set list delete"
+#define DEFAULT "<default>"
+
+enum verb { SET, LIST, DELETE };
+enum side { USER, CLIENT, PARTS };
+enum { MATCH_NAME, MATCH_DEFAULT, PLAUSIBLE_RATE = 1024 };
+static const uint64_t most_rate = 1ULL << 53; /* Kafka's protocol has doubles */
+static const char *const types[PARTS] = {"user", "client-id"};
+static const char *const part_names[PARTS] = {"user", "client"};
+static const char *const rate_options[QUOTA_KINDS] = {"--produce", "--consume"};
+
+/* The quotas of one entity. */
+struct rates {
+    struct quota_part parts[PARTS];
+    uint64_t of[QUOTA_KINDS]; /* 0: none. In the options of delete, 1 selects a rate */
+};
+
+/* ---- Options */
+
+static bool take_part(struct rates *o, enum side part, const char *name) {
+    const char *option = part_names[part];
+    if (o->parts[part].match)
+        return !cli_usage(NULL, "give only one of --%s and --default-%s", option, option);
+    o->parts[part].match = name ? QUOTA_NAMED : QUOTA_DEFAULT;
+    if (!name) return true;
+    o->parts[part].name = slice_of_text(name);
+    return strlen(name) <= QUOTA_MAX_NAME_BYTES ||
+           !cli_usage(NULL, "--%s takes up to %d bytes", option, QUOTA_MAX_NAME_BYTES);
+}
+
+static bool take_rate(struct rates *o, enum quota_kind kind, const char *text) {
+    o->of[kind] = 1;
+    if (!text) return true;
+    if (strcmp(text, "0") == 0)
+        return !cli_usage(NULL, "a rate cannot be 0: lift a limit with 'replog quota delete', or "
+                                "stop a user with 'replog acl add --deny'");
+    if (!cli_quantity(rate_options[kind], text, UNIT_BYTES, 1, most_rate, &o->of[kind]))
+        return false;
+    cli_doubt(rate_options[kind], text, UNIT_BYTES, PLAUSIBLE_RATE);
+    return true;
+}
+
+/* Returns true if the rates take no values. The verb may follow options. */
+static bool is_deletion(int argc, char **argv) {
+    for (int i = 1; i < argc; i++) {
+        if (verb_index(argv[i], "--user --client") >= 0)
+            i++;
+        else if (verb_index(argv[i], VERBS) >= 0)
+            return verb_index(argv[i], VERBS) == DELETE;
+    }
+    return false;
+}
+
+static bool take_options(struct cli *cli, int argc, char **argv, struct rates *o) {
+    const int rate = is_deletion(argc, argv) ? no_argument : required_argument;
+    const struct option own[] = {{"user", required_argument, NULL, 'u'},
+                                 {"default-user", no_argument, NULL, 'u'},
+                                 {"client", required_argument, NULL, 'i'},
+                                 {"default-client", no_argument, NULL, 'i'},
+                                 {"produce", rate, NULL, 'p'},
+                                 {"consume", rate, NULL, 'c'},
+                                 {0}};
+    bool is_valid = true;
+    for (int option; is_valid && (option = cli_option(cli, argc, argv, own)) != -1;)
+        is_valid = option == 'u' || option == 'i'
+                       ? take_part(o, option == 'u' ? USER : CLIENT, optarg)
+                       : option != '?' &&
+                             take_rate(o, option == 'p' ? QUOTA_PRODUCE : QUOTA_CONSUME, optarg);
+    return is_valid;
+}
+
+/* Returns CLI_DONE unless a name is certainly a mistake, although Kafka would accept it. */
+static int check_names(const struct rates *o) {
+    const struct slice user = o->parts[USER].name;
+    for (enum side p = USER; p < PARTS; p++)
+        if (slice_is(o->parts[p].name, "*") || slice_is(o->parts[p].name, DEFAULT))
+            return cli_usage(NULL, "a quota has no patterns: use --default-%s", part_names[p]);
+    if (user.data && (!user.size_bytes ||
+                      password_plain_name((const char *)user.data).size_bytes != user.size_bytes))
+        return cli_usage(NULL, "--user needs a name, without User: and without spaces around it");
+    return CLI_DONE;
+}
+
+static int check_usage(enum verb verb, const struct rates *o, const char *extra) {
+    const bool has_rate = o->of[QUOTA_PRODUCE] || o->of[QUOTA_CONSUME];
+    if (extra)
+        return cli_usage(NULL, "unexpected argument '%.200s': %s", extra,
+                         verb == DELETE && has_rate ? "delete takes no SIZE"
+                                                    : "a name follows --user or --client");
+    if (verb == LIST)
+        return has_rate ? cli_usage(NULL, "--produce and --consume are for set and delete")
+                        : CLI_DONE;
+    if (!o->parts[USER].match && !o->parts[CLIENT].match)
+        return cli_usage(NULL, "missing WHO: --user, --client, --default-user or --default-client");
+    if (verb == DELETE) return CLI_DONE;
+    return has_rate ? check_names(o) : cli_usage(NULL, "missing --produce SIZE or --consume SIZE");
+}
+
+/* ---- Verbs */
+
+static void print_rates(struct rows *r, const struct rates *q) {
+    for (enum side p = USER; p < PARTS; p++)
+        if (q->parts[p].match == QUOTA_ABSENT)
+            rows_quantity(r, part_names[p], -1, UNIT_NONE);
+        else if (q->parts[p].match == QUOTA_DEFAULT)
+            rows_text(r, part_names[p], DEFAULT);
+        else
+            rows_bytes(r, part_names[p], q->parts[p].name);
+    for (enum quota_kind kind = QUOTA_PRODUCE; kind < QUOTA_KINDS; kind++)
+        rows_quantity(r, rate_options[kind] + 2, q->of[kind] ? (int64_t)q->of[kind] : -1,
+                      UNIT_BYTES);
+    rows_end(r);
+}
+
+#define TITLES "USER\tCLIENT\t>PRODUCE/S\t>CONSUME/S"
+
+static struct rates rates_of(const struct kafka_described_quota *d) {
+    struct rates q = {0};
+    for (const struct kafka_quota_entity *e = d->entity.items; e < d->entity.items + d->entity.n;
+         e++)
+        q.parts[slice_is(e->entity_type, types[USER]) ? USER : CLIENT] =
+            (struct quota_part){e->entity_name.data ? QUOTA_NAMED : QUOTA_DEFAULT, e->entity_name};
+    for (size_t i = 0; i < d->values.n; i++) {
+        const enum quota_kind kind = quota_kind_of_name(d->values.items[i].key);
+        double rate;
+        memcpy(&rate, &d->values.items[i].value, sizeof rate);
+        if (kind < QUOTA_KINDS && rate >= 1)
+            q.of[kind] = rate < (double)INT64_MAX ? (uint64_t)rate : INT64_MAX;
+    }
+    return q;
+}
+
+static replog_status describe(struct kafka_caller *k, const struct rates *o, bool is_exact,
+                              struct kafka_describe_client_quotas_reply *reply) {
+    struct kafka_quota_component filter[PARTS];
+    struct kafka_describe_client_quotas_request request = {{filter, 0}, is_exact};
+    for (enum side p = USER; p < PARTS; p++)
+        if (o->parts[p].match)
+            filter[request.components.n++] = (struct kafka_quota_component){
+                slice_of_text(types[p]), o->parts[p].name.data ? MATCH_NAME : MATCH_DEFAULT,
+                o->parts[p].name};
+    return kafka_call_describe_client_quotas(k, &request, reply);
+}
+
+static replog_status list(struct kafka_caller *k, const struct rates *o, bool is_exact,
+                          struct rows *r) {
+    struct kafka_describe_client_quotas_reply reply;
+    if (describe(k, o, is_exact, &reply)) return k->err.status;
+    rows_list(r, "", TITLES);
+    for (size_t i = 0; i < reply.entries.n; i++) {
+        const struct rates q = rates_of(&reply.entries.items[i]);
+        print_rates(r, &q);
+    }
+    return REPLOG_OK;
+}
+
+/* Sets or removes the rates that `q` has. */
+static replog_status alter(struct kafka_caller *k, const struct rates *q, bool removes) {
+    struct kafka_quota_entity entity[PARTS];
+    struct kafka_quota_op ops[QUOTA_KINDS];
+    struct kafka_quota_entry entry = {{entity, 0}, {ops, 0}};
+    for (enum side p = USER; p < PARTS; p++)
+        if (q->parts[p].match)
+            entity[entry.entity.n++] =
+                (struct kafka_quota_entity){slice_of_text(types[p]), q->parts[p].name};
+    for (enum quota_kind kind = QUOTA_PRODUCE; kind < QUOTA_KINDS; kind++) {
+        if (!q->of[kind]) continue;
+        struct kafka_quota_op *op = &ops[entry.ops.n++];
+        *op = (struct kafka_quota_op){slice_of_text(quota_kind_name(kind)), .remove = removes};
+        memcpy(&op->value, &(double){(double)q->of[kind]}, sizeof op->value);
+    }
+    const struct kafka_alter_client_quotas_request request = {.entries = {&entry, 1}};
+    return kafka_call_alter_client_quotas(k, &request,
+                                          &(struct kafka_alter_client_quotas_reply){0});
+}
+
+/* ALTER_CONFIGS includes DESCRIBE_CONFIGS, so both of these may list the quota. */
+static replog_status set(struct kafka_caller *k, const struct rates *o, struct rows *r) {
+    return alter(k, o, false) ? k->err.status : list(k, o, true, r);
+}
+
+static replog_status delete_rates(struct kafka_caller *k, const struct rates *o, struct rows *r) {
+    struct kafka_describe_client_quotas_reply reply;
+    if (describe(k, o, true, &reply)) return k->err.status;
+    struct rates q = reply.entries.n ? rates_of(reply.entries.items) : (struct rates){0};
+    if (o->of[QUOTA_PRODUCE] != o->of[QUOTA_CONSUME])
+        q.of[o->of[QUOTA_PRODUCE] ? QUOTA_CONSUME : QUOTA_PRODUCE] = 0;
+    if (!q.of[QUOTA_PRODUCE] && !q.of[QUOTA_CONSUME])
+        return kafka_call_fail(k, REPLOG_NOT_FOUND, "%s: see 'replog quota list'",
+                               reply.entries.n ? "this quota has only the other rate"
+                                               : "there is no such quota");
+    if (alter(k, &q, true)) return k->err.status;
+    rows_list(r, "", TITLES);
+    print_rates(r, &q);
+    return REPLOG_OK;
+}
+
+int cmd_quota(struct cli *cli, int argc, char **argv) {
+    static const char *const names[] = {"set", "list", "delete"};
+    struct rates o = {0};
+    if (verb_is_wrong(argv[1], VERBS) || !take_options(cli, argc, argv, &o)) return CLI_USAGE;
+    if (cli->help) return CLI_DONE;
+    int verb = verb_find(argv[optind], VERBS);
+    if (verb < 0 || check_usage((enum verb)verb, &o, argv[optind + 1])) return CLI_USAGE;
+    int failed = cli_connect(cli, NULL);
+    if (failed) return failed;
+    struct kafka_caller k = kafka_caller_of(cli, "quota", names[verb]);
+    struct rows rows = {.is_json = cli->json};
+    replog_status status = verb == SET    ? set(&k, &o, &rows)
+                           : verb == LIST ? list(&k, &o, false, &rows)
+                                          : delete_rates(&k, &o, &rows);
+    rows_close(&rows);
+    kafka_arena_free(&k.arena);
+    return status ? cli_failed(status, k.err.text) : CLI_DONE;
+}
