@@ -12,6 +12,7 @@ import disks
 import imports
 import kafka_port
 import loads
+import quotas
 import repairs
 from figures import MEASURED, Table, replace_files
 from machine import say
@@ -101,6 +102,8 @@ TABLES = (
     Published("limited-disk", ["disks"], [
         Row("", disks.TABLE, row, disks.columns_of(row), "MiB/s")
         for row, load in disks.LOADS.items() if not load.is_cold], rounds=1),
+    Published("neighbours", ["quotas"], [
+        Row("", quotas.TABLE, row, [*quotas.PORTS]) for row in quotas.ROWS], rounds=1),
     Published("kafka-import", ["imports"], [
         Row("", imports.TABLE, row, imports.columns_of(row), unit)
         for row, unit in imports.UNITS.items()], rounds=1),

@@ -29,6 +29,7 @@ import loads
 import logs
 import pages
 import queues
+import quotas
 import repairs
 import status_page
 import trial
@@ -44,7 +45,7 @@ from tables import render
 GROUPS = {kind.name: kind for kind in SYSTEMS} | {kafka_port.GROUP: brokers.SYSTEMS} | {
     group.__name__.replace("_", "-"): group
     for module in (loads, libraries, logs, queues, extras, archive, upkeep, distance, wal, count,
-                   costs, status_page, trial, repairs, imports, disks, commands)
+                   costs, status_page, trial, repairs, imports, disks, commands, quotas)
     for group in module.GROUPS}
 
 

@@ -93,6 +93,17 @@ static void streams_get_equal_shares_whatever_the_size_of_their_appends(void **s
         assert_in_range(writers[i].admitted, share * 8 / 10, share * 13 / 10);
 }
 
+static void callers_get_equal_shares_whatever_the_number_of_their_streams(void **state) {
+    (void)state;
+    static uint32_t n_parked[2];
+    for (unsigned i = 0; i < N_WRITERS; i++) writers[i].flow.n_parked = &n_parked[i > 0];
+    writers[0].entry.cost = 10000000; /* a stream passes the queue only once in a tick */
+    run();
+    assert_in_range(writers[0].admitted, full_cost * 4 / 10, full_cost * 6 / 10);
+    (void)pace_remove(pace, NULL);
+    assert_int_equal(n_parked[0] + n_parked[1], 0);
+}
+
 static void a_small_append_passes_the_parked_ones(void **state) {
     (void)state;
     static struct pace_entry small = {.cost = 500, .size_bytes = 500};
@@ -140,6 +151,7 @@ int main(void) {
     const struct CMUnitTest tests[] = {
         TEST(the_rate_is_that_of_the_store_and_falls_with_the_lag),
         TEST(streams_get_equal_shares_whatever_the_size_of_their_appends),
+        TEST(callers_get_equal_shares_whatever_the_number_of_their_streams),
         TEST(a_small_append_passes_the_parked_ones),
         TEST(parked_bytes_are_limited_with_room_for_small_appends),
         TEST(a_member_that_does_not_lead_keeps_nothing_parked),

@@ -22,6 +22,7 @@ var (
 	noView      = flag.Bool("no-view", false, "replog: they have no key-value view")
 	lagMs       = flag.String("lag-ms", "", "Kafka: their max.compaction.lag.ms")
 	isLarge     = flag.Bool("large", false, "Kafka: new topics and producers take batches of 12 MiB")
+	clientID    = flag.String("client-id", "kgo", "Kafka: the client id")
 	retentionMs = flag.String("retention-ms", "", "Kafka: retention.ms of new topics")
 )
 
@@ -34,7 +35,7 @@ type kafka struct {
 }
 
 func dialKafka(options ...kgo.Opt) *kgo.Client {
-	options = append(options, credentials()...)
+	options = append(append(options, kgo.ClientID(*clientID)), credentials()...)
 	if *isLarge {
 		options = append(options, kgo.ProducerBatchMaxBytes(largeBytes))
 	}

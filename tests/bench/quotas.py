@@ -1,0 +1,108 @@
+"""Measures how quotas and the shares of callers protect a light producer, on both ports."""
+
+import argparse
+import contextlib
+import struct
+from collections.abc import Iterator
+
+import brokers
+from cluster import MIB, Load
+from figures import Figure, Figures, Report
+from kafka_wire import Connection, pack
+from processes import Failed
+
+TABLE = "quotas"
+KAFKA, OWN = PORTS = "Kafka's port", "replog's port"
+QUOTA_MIB = 10
+FLOOD = ("--clients", 50, "--inflight", 4, "--batch", 100)
+ALONE = "p99 of a light producer alone, ms"
+FAIR = "beside a flood of 50 connections, against alone"
+BOUND = f"the same, if the flood has a quota of {QUOTA_MIB} MiB/s"
+KEPT = "rate of the flood beside the light producer, against alone"
+RATES = {1: "rate of 1 connection, against its quota", 100: "the same for 100 connections"}
+UNBOUND = "single appends with 10,000 quotas that do not bind, against none"
+ROWS = (ALONE, FAIR, BOUND, KEPT, *RATES.values(), UNBOUND)
+
+
+def begin(s: brokers.Replog, port: str, client: str, seconds: float, *args: object) -> Load:
+    words = ("--client-id", client, "--seconds", max(round(seconds * s.o.scale), 1), *args)
+    own = ("--log", s.first_log(), "bench", "--dir", s.members.directory, *words)
+    return s.members.begin(client, s.command(*words) if port == KAFKA else s.members.program(*own))
+
+
+def run(s: brokers.Replog, port: str, client: str, seconds: float, *args: object) -> Report:
+    return begin(s, port, client, seconds, *args).finish(400)
+
+
+def light_ms(s: brokers.Replog, port: str) -> float:
+    return run(s, port, "light", 10, "--rate", 200, "--size", 100, "--warmup", 3)["p99_us"] / 1000
+
+
+@contextlib.contextmanager
+def quota(s: brokers.Replog, *who: str) -> Iterator[None]:
+    s.members.run("quota", "set", *who, "--produce", QUOTA_MIB * MIB)
+    yield
+    s.members.run("quota", "delete", *who)
+
+
+def set_many(s: brokers.Replog, removes: bool) -> None:
+    """One of these quotas applies to the load, and is too high to bind it."""
+    (rate,) = struct.unpack(">q", struct.pack(">d", 2.0**40))
+    entries = [([("client-id", f"client-{i}")], [("producer_byte_rate", rate, removes)])
+               for i in range(10_000)]
+    host, port = s.members.kafka_address(1).split(":")
+    with contextlib.closing(Connection(int(port), host=host)) as k:
+        _, results = k.send(49, 0, pack("[[ss][sqb]]b", entries, 0)).receive("i[hs[ss]]")
+    if any(error for error, *_ in results):
+        raise Failed(f"the quotas were refused: {results[0]}")
+
+
+def neighbours(s: brokers.Replog, port: str) -> Iterator[tuple[str, float]]:
+    def beside() -> tuple[float, float]:
+        brokers.new_topic(s)
+        flood = begin(s, port, "flood", 12, *FLOOD, "--warmup", 3)
+        return light_ms(s, port) / alone_ms, flood.finish(400)["records_per_s"]
+
+    brokers.new_topic(s)
+    alone_ms = light_ms(s, port)
+    yield ALONE, alone_ms
+    with quota(s, "--client", "flood"):
+        yield BOUND, beside()[0]
+    times, rate = beside()
+    yield FAIR, times
+    s.members.rest()
+    brokers.new_topic(s)
+    yield KEPT, rate / run(s, port, "flood", 12, *FLOOD, "--warmup", 3)["records_per_s"]
+
+
+def limits(s: brokers.Replog, port: str) -> Iterator[tuple[str, float]]:
+    """The rates count only the values. A quota also counts about 1 % for their frames."""
+    def single_rate() -> float:
+        return run(s, port, "client-1", 5, "--inflight", 256, "--size", 100)["records_per_s"]
+
+    brokers.new_topic(s)
+    for n, row in RATES.items():
+        with quota(s, "--user", "ANONYMOUS"):
+            report = run(s, port, "bound", 30, "--clients", n, "--inflight", 4, "--batch", 16,
+                         "--warmup", 3)
+        yield row, report["records_per_s"] * 1024 / (QUOTA_MIB * MIB)
+    before = single_rate()
+    set_many(s, removes=False)
+    bound = single_rate() + single_rate()
+    set_many(s, removes=True)
+    yield UNBOUND, bound / (before + single_rate())
+
+
+def quotas(o: argparse.Namespace) -> Figures:
+    s = brokers.Replog(o)
+    try:
+        for port in PORTS:
+            for load in (neighbours, limits):
+                s.begin()
+                for row, value in load(s, port):
+                    yield Figure(TABLE, row, value, "", port)
+    finally:
+        s.stop()
+
+
+GROUPS = [quotas]
