@@ -73,6 +73,7 @@ static const char usage[] =
 static const char usage_options[] =
     "  -e, --endpoints LIST  members to connect to, at least one that runs (default:\n"
     "                        REPLOG_ENDPOINTS, else 127.0.0.1:7401)\n"
+    "      --client-id ID    names the caller for quotas and 'replog top'\n"
     "      --cluster-id ID   uses only this cluster, and skips endpoints of other ones\n"
     "      --log NAME        the named log for append, get, scan, read, consumer, work,\n"
     "                        timer, truncate, accept-gap and bench (default: REPLOG_LOG,\n"
@@ -92,6 +93,7 @@ static const char usage_options[] =
     "\n"
     "environment:\n"
     "  REPLOG_ENDPOINTS   default of --endpoints\n"
+    "  REPLOG_CLIENT_ID   default of --client-id\n"
     "  REPLOG_CLUSTER_ID  default of --cluster-id\n"
     "  REPLOG_LOG         default of --log; other commands ignore it\n"
     "  REPLOG_TLS_CA      default of --tls-ca\n"

@@ -76,6 +76,20 @@ static void set_options(replog_client *c, const replog_client_options *o) {
     c->fixed_endpoints = o && o->fixed_endpoints;
 }
 
+/* HTTP/2 forbids a space at either end of a header. */
+static replog_status set_client_id(replog_client *c, const char *id, replog_error *err) {
+    const size_t n = strlen(id);
+    bool is_valid = n < sizeof c->client_id && (!n || (id[0] != ' ' && id[n - 1] != ' '));
+    for (size_t i = 0; i < n; i++) is_valid &= id[i] >= ' ' && id[i] <= '~';
+    if (!is_valid)
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "the client id is invalid: use up to %u printable ASCII characters, "
+                         "without a space at either end",
+                         REPLOG_MAX_CLIENT_ID_BYTES);
+    memcpy(c->client_id, id, n);
+    return REPLOG_OK;
+}
+
 /* Copies a token without the white space around it, such as the line end of its file. */
 static replog_status set_token(replog_client *c, const char *token, replog_error *err) {
     static const char space[] = " \t\r\n";
@@ -147,6 +161,8 @@ replog_status replog_client_open(const char *endpoints, const replog_client_opti
     replog_status status = client_endpoints_parse(c, endpoints, err);
     c->n_given = c->n_endpoints;
     if (!status) status = set_credentials(c, options, err);
+    if (!status && options && options->client_id)
+        status = set_client_id(c, options->client_id, err);
     for (int i = 0; i < 2; i++) {
         struct client_lane *lane = &c->lanes[i];
         lane->client = c;

@@ -41,6 +41,9 @@ typedef struct replog_client_options {
     const char *tls_ca, *tls_cert, *tls_key;
     const char *token;   /* a token or USER:PASSWORD instead of a certificate; needs TLS. Copied */
     uint64_t cluster_id; /* uses only this cluster; 0: the first one that replies */
+    /* Names the program for quotas and `replog top`. Up to REPLOG_MAX_CLIENT_ID_BYTES printable
+     * ASCII characters, without a space at either end; NULL or empty: none. Copied. */
+    const char *client_id;
 } replog_client_options;
 
 /* Creates a client; replog_client_close frees it. `endpoints` is "HOST:PORT,HOST:PORT,...", with

@@ -20,6 +20,8 @@
 #define REPLOG_MAX_NAME_BYTES 128u  /* of a log, a consumer or a session */
 #define REPLOG_MAX_NAMES      1024u /* consumers of one log, and sessions with a name */
 
+#define REPLOG_MAX_CLIENT_ID_BYTES 255u
+
 #define REPLOG_MAX_GET_KEYS  10000u                 /* of one get of many keys */
 #define REPLOG_MAX_GET_BYTES REPLOG_MAX_BATCH_BYTES /* of its keys, and likewise of its values */
 

@@ -27,6 +27,7 @@ struct given_option {
 struct cli {
     const char *endpoints;    /* -e, REPLOG_ENDPOINTS, or the default */
     uint64_t cluster_id;      /* --cluster-id, or REPLOG_CLUSTER_ID; 0: any */
+    const char *client_id;    /* --client-id, or REPLOG_CLIENT_ID; NULL: none */
     const char *log;          /* --log, or REPLOG_LOG; NULL: the default log */
     bool refuses_log;         /* the running command does not concern a single log */
     const char *if_compacted; /* the running command's warning for a compacted log; NULL: none */

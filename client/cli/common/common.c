@@ -150,6 +150,7 @@ int cli_option(struct cli *cli, int argc, char **argv, const struct option *own)
                                            {"tls-key", required_argument, NULL, 1007},
                                            {"cluster-id", required_argument, NULL, 1008},
                                            {"log", required_argument, NULL, 1009},
+                                           {"client-id", required_argument, NULL, 1010},
                                            {"help", no_argument, NULL, 1004},
                                            {0}};
     struct option all[CLI_MAX_OPTIONS] = {{0}};
@@ -193,6 +194,10 @@ int cli_option(struct cli *cli, int argc, char **argv, const struct option *own)
         case 1009:
             if (!cli_set_log(cli, optarg)) return '?';
             break;
+        case 1010:
+            cli->client_id = optarg;
+            cli->connection_option = "--client-id";
+            break;
         case 'h':
         case 1004:
             cli->help = true;
@@ -235,6 +240,7 @@ replog_client_options cli_client_options(const struct cli *cli,
     cli_prepare_hints(cli);
     if (options) o = *options;
     o.cluster_id = cli->cluster_id;
+    o.client_id = cli->client_id;
     o.timeout_ms = cli->timeout_ms;
     o.tls_ca = cli->tls_ca;
     o.tls_cert = cli->tls_cert;

@@ -32,6 +32,7 @@ int cli_begin(struct cli *cli) {
         !address_list_clean(endpoints, clean, NULL))
         endpoints = clean; /* otherwise connecting reports the error */
     *cli = (struct cli){.endpoints = endpoints ? endpoints : cli_default_endpoints,
+                        .client_id = from_environment("REPLOG_CLIENT_ID"),
                         .tls_ca = from_environment("REPLOG_TLS_CA"),
                         .tls_cert = from_environment("REPLOG_TLS_CERT"),
                         .tls_key = from_environment("REPLOG_TLS_KEY"),
