@@ -114,6 +114,9 @@ bool access_write_principal(struct server *s, const struct rpc_call *call,
 struct caller access_open_caller(struct server *s, const struct rpc_call *call);
 struct caller access_open_client(struct server *s, const struct access_client *client,
                                  struct slice client_id);
+/* Writes the user under which the other side of a call is counted, and returns its role. */
+enum role access_find_user(struct server *s, const struct rpc_call *call,
+                           char user[USAGE_NAME_BYTES]);
 enum { ACCESS_USAGE_BYTES = ACCESS_PRINCIPAL_BYTES + 2 * USAGE_NAME_BYTES };
 /* Writes the value of that header. */
 void access_write_usage(struct server *s, const struct rpc_call *call,

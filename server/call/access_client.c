@@ -179,6 +179,14 @@ static struct principal identify(struct server *s, const struct rpc_call *call,
     return user;
 }
 
+enum role access_find_user(struct server *s, const struct rpc_call *call,
+                           char user[USAGE_NAME_BYTES]) {
+    struct access_caller caller = {.role = s->access ? ROLE_NONE : ROLE_MEMBER};
+    bool is_exempt;
+    (void)snprintf(user, USAGE_NAME_BYTES, "%s", identify(s, call, &caller, &is_exempt).name);
+    return caller.role;
+}
+
 void access_write_usage(struct server *s, const struct rpc_call *call,
                         char text[ACCESS_USAGE_BYTES]) {
     struct access_caller caller;

@@ -134,6 +134,10 @@ replog_status backups_start(struct server *s, replog_error *err);
 void backups_idle(struct server *s);
 extern const struct rpc_handlers backup_handlers;
 
+/* ---- callers_service.c */
+
+extern const struct rpc_handlers list_callers_handlers;
+
 /* ---- log_level_service.c */
 
 extern const struct rpc_handlers log_level_handlers;

@@ -131,6 +131,9 @@ static const struct method table[] = {
      METHOD_LEADER | METHOD_NAMES_CALLER | METHOD_LISTS_LOGS | METHOD_ASKS_MUCH, &kafka_handlers,
      NULL},
     {ADMIN "SetLogLevel", ROLE_ADMIN, METHOD_PRIVILEGED | METHOD_ALWAYS, &log_level_handlers, NULL},
+    /* Its handler limits the reply to the caller's user, except for administrators. */
+    {ADMIN "ListCallers", ROLE_LOGS, METHOD_PRIVILEGED | METHOD_ALWAYS, &list_callers_handlers,
+     NULL},
 
     /* The replica and rpc provide the remaining methods. Their rows only control the access. */
     {PEER "Exchange", ROLE_MEMBER, METHOD_PRIVILEGED, NULL, NULL},

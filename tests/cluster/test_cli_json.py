@@ -15,6 +15,7 @@ from kafka_transactions import Producer
 from operations import join, waits_at
 from stock_grpc import T, Stub
 from test_repair_status import lose_a_range
+from test_top_callers import greet
 
 # Objects whose fields the help describes in a sentence.
 OPAQUE = {"consumer", "members[].seeding"}
@@ -176,6 +177,15 @@ def users(t, comparison):
     c.stop()
 
 
+def callers(t, run):
+    c = kafka_cluster(t, 3, name="callers")
+    c.others(c.leader())[0].stop()
+    for client in (b"a", b"\xff"):
+        greet(connect(c), client)
+    run("top", *"--by client --count 1 --interval 100".split(), at=c.endpoints)
+    c.stop()
+
+
 def with_old_records(t):
     os.mkdir(directory := f"{t.dir}/other-archive")
     c = archiving(t, ["--archive", directory], name="other")
@@ -198,6 +208,7 @@ def test_every_command_prints_the_fields_of_its_help(t):
     kafka_group(t, run)
     users(t, comparison)
     members(t, c, run)
+    callers(t, run)
     run("archive", "enable")
     await_backup(c)
     run("archive", "status")

@@ -109,6 +109,7 @@ def administer(t, c, call, seq):
     check_hashes(call("Verify"), 3)
     check(call.stream("Backup"), "Backup has replies")
     call("SetLogLevel", level="info")
+    equal([x.name for x in call("ListCallers").callers], [b"ANONYMOUS"], "the users")
     equal(call("Upgrade").level, call("Upgrade", dry_run=True).previous_level, "the level")
     wait(lambda: call("Status").clocks_agree, T, "the leader has compared the clocks")
     check(not call("AlignTime", dry_run=True).is_slow, "the time has its full speed")
@@ -135,7 +136,8 @@ def test_a_follower_accepts_every_method(t):
     equal(call("Status").leader, leader.id, "the leader")
     equal(set(call.methods) - call.succeeded, set(), "methods that this test must also call")
     check({"Append", "Verify"} <= call.forwarded, f"forwarded: {call.forwarded}")
-    check(not {"Get", "Backup", "SetLogLevel"} & call.forwarded, f"forwarded: {call.forwarded}")
+    check(not {"Get", "Backup", "SetLogLevel", "ListCallers"} & call.forwarded,
+          f"forwarded: {call.forwarded}")
 
 
 def test_a_follower_accepts_every_method_for_a_named_log(t):

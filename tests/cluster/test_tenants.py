@@ -40,6 +40,7 @@ REQUESTS = {
 }
 # Tenants may call these. Other tests of this file check their replies.
 SHARED = {"Status", "ListLogs", "OpenSession", "CloseSession", "ListSessions",
+          "ListCallers",  # see test_top_callers.py
           "Kafka", "CreateTopic"}  # see test_topic_admin.py and test_topic_names.py
 
 

@@ -156,15 +156,20 @@ static void put_table(struct buffer *b, const struct top_sample *before,
     }
 }
 
+void top_heading(struct buffer *b, const struct top_sample *now, unsigned width) {
+    char time[CLI_TIME_BYTES];
+    put_wrapped(b, now->status.health.sentence, width);
+    put_wrapped(b, now->status.health.advice, width);
+    cli_format_time(now->time_us, time);
+    buffer_printf(b, "\nTime     %.8s UTC\n", time + strlen("2000-01-01T"));
+}
+
 void top_text(struct buffer *b, const struct top_sample *before, const struct top_sample *now,
               unsigned width) {
     const replog_cluster_status *s = &now->status;
     struct rates r = rates_of(before, now, leader_of(s));
-    char line[200], time[CLI_TIME_BYTES];
-    put_wrapped(b, s->health.sentence, width);
-    put_wrapped(b, s->health.advice, width);
-    cli_format_time(now->time_us, time);
-    buffer_printf(b, "\nTime     %.8s UTC\n", time + strlen("2000-01-01T"));
+    char line[200];
+    top_heading(b, now, width);
     if (!s->n_members) return;
     snprintf(line, sizeof line, "Log      seq %" PRIu64 ", term %" PRIu64, s->commit_seq, s->term);
     put_wrapped(b, line, width);
@@ -188,7 +193,6 @@ static void put_number(struct buffer *b, const char *name, uint64_t value) {
 void top_json(struct buffer *b, const struct top_sample *before, const struct top_sample *now) {
     const replog_cluster_status *s = &now->status;
     struct rates r = rates_of(before, now, leader_of(s));
-    json_open_object(b, NULL);
     put_number(b, "time_ms", now->time_us / 1000);
     status_health_json(b, &s->health);
     put_number(b, "leader", s->leader);
@@ -211,5 +215,4 @@ void top_json(struct buffer *b, const struct top_sample *before, const struct to
         json_close_object(b);
     }
     json_close_array(b);
-    json_close_object(b);
 }

@@ -34,6 +34,9 @@ PENDING: JobState
 PROMOTE: MemberChange
 PUT: Op
 QUORUM: Ack
+QUOTA_OF_CLIENT: QuotaScope
+QUOTA_OF_PAIR: QuotaScope
+QUOTA_OF_USER: QuotaScope
 REJECTED: Op
 RELEASE: MemberChange
 REMOVE: MemberChange
@@ -239,6 +242,32 @@ class BackupRequest(_message.Message):
     from_seq: int
     stale: bool
     def __init__(self, follow: bool = ..., from_seq: _Optional[int] = ..., stale: bool = ..., cluster_id: _Optional[int] = ...) -> None: ...
+
+class CallerFlow(_message.Message):
+    __slots__ = ["bytes_per_s", "quota", "quota_scope", "requests_per_s", "throttled_ms_per_s"]
+    BYTES_PER_S_FIELD_NUMBER: _ClassVar[int]
+    QUOTA_FIELD_NUMBER: _ClassVar[int]
+    QUOTA_SCOPE_FIELD_NUMBER: _ClassVar[int]
+    REQUESTS_PER_S_FIELD_NUMBER: _ClassVar[int]
+    THROTTLED_MS_PER_S_FIELD_NUMBER: _ClassVar[int]
+    bytes_per_s: float
+    quota: int
+    quota_scope: QuotaScope
+    requests_per_s: float
+    throttled_ms_per_s: float
+    def __init__(self, bytes_per_s: _Optional[float] = ..., requests_per_s: _Optional[float] = ..., throttled_ms_per_s: _Optional[float] = ..., quota: _Optional[int] = ..., quota_scope: _Optional[_Union[QuotaScope, str]] = ...) -> None: ...
+
+class CallerLoad(_message.Message):
+    __slots__ = ["consume", "name", "other_requests_per_s", "produce"]
+    CONSUME_FIELD_NUMBER: _ClassVar[int]
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    OTHER_REQUESTS_PER_S_FIELD_NUMBER: _ClassVar[int]
+    PRODUCE_FIELD_NUMBER: _ClassVar[int]
+    consume: CallerFlow
+    name: bytes
+    other_requests_per_s: float
+    produce: CallerFlow
+    def __init__(self, name: _Optional[bytes] = ..., produce: _Optional[_Union[CallerFlow, _Mapping]] = ..., consume: _Optional[_Union[CallerFlow, _Mapping]] = ..., other_requests_per_s: _Optional[float] = ...) -> None: ...
 
 class CancelTimerReply(_message.Message):
     __slots__ = []
@@ -725,6 +754,24 @@ class Lease(_message.Message):
     seq: int
     token: int
     def __init__(self, seq: _Optional[int] = ..., token: _Optional[int] = ..., delay_ms: _Optional[int] = ..., reason: _Optional[str] = ..., interrupted: bool = ..., no_retry: bool = ...) -> None: ...
+
+class ListCallersReply(_message.Message):
+    __slots__ = ["callers", "is_own_user", "member", "omitted"]
+    CALLERS_FIELD_NUMBER: _ClassVar[int]
+    IS_OWN_USER_FIELD_NUMBER: _ClassVar[int]
+    MEMBER_FIELD_NUMBER: _ClassVar[int]
+    OMITTED_FIELD_NUMBER: _ClassVar[int]
+    callers: _containers.RepeatedCompositeFieldContainer[CallerLoad]
+    is_own_user: bool
+    member: int
+    omitted: int
+    def __init__(self, member: _Optional[int] = ..., callers: _Optional[_Iterable[_Union[CallerLoad, _Mapping]]] = ..., omitted: _Optional[int] = ..., is_own_user: bool = ...) -> None: ...
+
+class ListCallersRequest(_message.Message):
+    __slots__ = ["by_client"]
+    BY_CLIENT_FIELD_NUMBER: _ClassVar[int]
+    by_client: bool
+    def __init__(self, by_client: bool = ...) -> None: ...
 
 class ListConsumersReply(_message.Message):
     __slots__ = ["consumers"]
@@ -1582,6 +1629,9 @@ class Compression(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = []
 
 class MemberChange(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = []
+
+class QuotaScope(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = []
 
 class ArchiveAction(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
