@@ -249,9 +249,9 @@ static void on_closed(struct rpc_call *call, replog_status status, const char *t
     struct call_context *p = rpc_call_attached(call);
     if (!p) return;
     throttle_closed(p);
-    (void)atomic_fetch_sub(&p->entry->s->forwards->stored_bytes, p->size_bytes);
-    if (p->is_refused || (p->may_forward && !forward_closed(p, status))) return;
-    if (p->entry->handlers.closed) p->entry->handlers.closed(call, status, text);
+    const bool is_here = !p->is_refused && (!p->may_forward || forward_closed(p, status));
+    (void)atomic_fetch_sub(forward_counter(p), p->size_bytes);
+    if (is_here && p->entry->handlers.closed) p->entry->handlers.closed(call, status, text);
 }
 
 /* ---- Registration */

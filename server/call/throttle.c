@@ -38,8 +38,12 @@ bool throttle_is_early(const struct rpc_call *call) {
 /* ---- Requests */
 
 void throttle_identify(struct call_context *p) {
-    if (!(p->entry->method->flags & METHOD_PRIVILEGED))
-        p->throttle.caller = access_open_caller(p->entry->s, p->call);
+    if (p->entry->method->flags & METHOD_PRIVILEGED) return;
+    p->throttle.caller = access_open_caller(p->entry->s, p->call);
+    if (p->size_bytes && p->entry->is_append &&
+        usage_peek(p->throttle.caller, QUOTA_PRODUCE).rate &&
+        p->entry->s->forwards->aside_bytes < FORWARD_ASIDE_BYTES)
+        relay_set_aside_locked(p);
 }
 
 struct turn throttle_count(struct call_context *p, size_t size_bytes) {

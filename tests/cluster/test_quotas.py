@@ -137,14 +137,11 @@ def test_held_streams_take_no_memory_of_others(t, is_forwarded):
     set_quota(c, "--client", "heavy", "--produce", KB)
     Caller(t, node).put("a", b"", b"v" * 500 * KB)
     streams = []
-    for _ in range(24):  # their windows are three times the memory for all waiting requests
-        streams.append(Caller(t, node, throttle="yes").pour(60, 100 * KB))
+    for _ in range(40):  # their first requests exceed the memory for all waiting ones
+        streams.append(Caller(t, node, throttle="yes").pour(2, 1000 * KB))
         check(next(streams[-1]).throttle_ms, "the stream is held")
-    light = Caller(t, node, "light")
-    equal(len(list(light.pour(10, 1000 * KB))), 10, "the appends of another caller")
-    c.cli("quota", "delete", "--client", "heavy").ok()
-    equal({sum(bool(reply.first_seq) for reply in stream) for stream in streams}, {60},
-          "the appends of each held stream")
+    equal(len(list(Caller(t, node, "light").pour(3, 1000 * KB))), 3, "the appends of a neighbour")
+    equal([stream.details() for stream in streams if stream.done()], [], "the ends of held streams")
 
 
 def test_a_quota_binds_a_certificate_by_its_name_or_subject_but_no_administrator(t):
