@@ -149,7 +149,7 @@ bool frames_read(struct connection *c, bool is_wanted) {
     if (c->has_ended || frames_is_complete(c)) return false;
     if (c->n_size < SIZE_BYTES) return read_into(c, c->size, SIZE_BYTES, &c->n_size);
     if (!c->frame.data && frame_bytes(c) > SMALL_BYTES) {
-        if (!is_wanted || quotas_hold(c, QUOTA_PRODUCE)) return false;
+        if (!is_wanted || (!c->tunnel && quotas_hold(c, QUOTA_PRODUCE))) return false;
         if (frame_bytes(c) > BUDGET_LARGEST_BYTES || !has_credentials(c)) {
             drop_large(c);
             return true;
