@@ -45,6 +45,7 @@ struct slice quota_key(const struct quota *q, uint8_t key[QUOTA_KEY_BYTES]) {
 
 void quota_encode(const struct quota *q, struct buffer *value) {
     if (q->rate) buffer_u64(value, q->rate);
+    if (q->rate && q->is_applied) buffer_u8(value, 1);
 }
 
 static bool take_part(struct cursor *c, struct quota_part *part) {
@@ -59,7 +60,8 @@ static bool take_part(struct cursor *c, struct quota_part *part) {
 
 bool quota_decode(const struct right *entry, struct quota *q) {
     struct cursor c = {.data = entry->key.data, .size_bytes = entry->key.size_bytes, .offset = 1};
-    if (!right_is_quota(entry) || entry->value.size_bytes != sizeof q->rate) return false;
+    if (!right_is_quota(entry) || entry->value.size_bytes < sizeof q->rate) return false;
+    q->is_applied = entry->value.size_bytes > sizeof q->rate;
     q->rate = get_u64(entry->value.data);
     q->kind = (enum quota_kind)c.data[c.size_bytes - 1];
     return take_part(&c, &q->user) && take_part(&c, &q->client) && c.offset + 1 == c.size_bytes &&

@@ -1,7 +1,7 @@
 /* quota.h: limits the bytes a second that callers produce and consume. The entities, their
  * precedence and their sharing are those of Kafka. The entry of a quota in rights.h is
  *
- *   'q' USER CLIENT KIND   the rate (8)
+ *   'q' USER CLIENT KIND   the rate (8), and the byte 1 if is_applied
  *
  * USER and CLIENT are each an enum quota_match, and for QUOTA_NAMED also the name and a NUL.
  *
@@ -28,7 +28,8 @@ struct quota_part {
 struct quota {
     struct quota_part user, client; /* at most one of them is absent */
     enum quota_kind kind;
-    uint64_t rate; /* 0: none */
+    uint64_t rate;   /* 0: none */
+    bool is_applied; /* by 'replog quota apply', which deletes it once it is omitted */
 };
 
 /* Returns Kafka's name, such as "producer_byte_rate". */

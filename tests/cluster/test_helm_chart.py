@@ -29,6 +29,9 @@ MISTAKES = {
     "users: {ann: {secret: a, password: b}}": "password.* not allowed",
     "users: {'User:ann': {secret: a}}": "User:ann",
     "users: {ann: {secret: a, acls: [\"--consumer --topic 'b*'\"]}}": "ann.acls",
+    "quotas: [--user ann]": "quotas",
+    "quotas: [--produce 1M]": "quotas",
+    "quotas: [--user --produce 1M]": "quotas",
     "users: {ann: {secret: a, acls: [--topic --producer]}}": "ann.acls",
     "racks: ['a # b']": "racks",
     "{racks: [a], rackFromNode: true}": "keep one",
@@ -245,6 +248,7 @@ USERS = """users:
     secret: logins
     acls: [--producer --topic orders, --consumer  --topic=pay* --group billing]
   "007": {secret: logins, key: bond}
+quotas: [--user billing --produce 10M  --consume=1.5G, --default-client --consume 1M]
 """
 
 
@@ -253,7 +257,7 @@ def job_of(objects):
     return job
 
 
-def test_helm_sets_users_from_secrets(t):
+def test_helm_sets_quotas_and_users_from_secrets(t):
     secrets = {"logins": {"password": "first one", "bond": "second one\n"}}
     objects = render(t, USERS, release="replog")
     issue_certificate(t)
@@ -280,6 +284,10 @@ def test_helm_sets_users_from_secrets(t):
         return t.run(*pods[1], "env", "-u", "REPLOG_TLS_CERT", "-u", "REPLOG_TLS_KEY",
                      f"REPLOG_TOKEN={token}", replog, "--log", "orders", *args)
 
+    def quotas():
+        return [list(row.values())
+                for row in t.run(*pods[0], replog, "--json", "quota", "list").ok().json]
+
     for _ in range(2):  # again for an upgrade
         run_job(USERS)
     t.run(*pods[0], replog, "topic", "create", "orders").ok()
@@ -288,11 +296,15 @@ def test_helm_sets_users_from_secrets(t):
     as_user("007:second one", "append", "key", "value").fails("PERMISSION_DENIED")
     as_user("007:first one", "append", "key", "value").fails("UNAUTHENTICATED")
     t.run(*pods[0], replog, "acl", "check", "billing", "read", "topic", "payments").ok()
-    run_job("users: {billing: {secret: logins}}")
+    equal(quotas(), [[None, "<default>", None, 1 << 20], ["billing", None, 10 << 20, 3 << 29]],
+          "the quotas")
+    run_job("users: {billing: {secret: logins}}\nquotas: [--user billing --produce 2M]")
+    equal(quotas(), [["billing", None, 2 << 20, None]], "the remaining quotas")
     equal(t.run(*pods[0], replog, "--json", "acl", "list").ok().json, [], "the ACLs")
     as_user("007:second one", "read").fails("UNAUTHENTICATED")
     run_job("")
     equal(t.run(*pods[0], replog, "--json", "user", "list").ok().json, [], "the users")
+    equal(quotas(), [], "the quotas at the end")
 
 
 def test_helm_gives_the_job_the_policies_but_not_the_labels_of_members(t):

@@ -6,8 +6,8 @@ import re
 import pytest
 
 import clients
-from comparison import (accepted, admin, broker, groups, layouts, logins, matrix, records, rights,
-                        schemas, transactions)
+from comparison import (accepted, admin, broker, groups, layouts, logins, matrix, quotas, records,
+                        rights, schemas, transactions)
 from comparison.pair import Pair
 from harness import check, equal
 from kafka_clusters import LOGINS, bootstrap, kafka_cluster
@@ -18,7 +18,7 @@ SEQUENCES = {records.Records: 12, records.Batches: 20, records.Producers: 6, adm
              groups.Silent: 1, groups.Consumers: 12, groups.Moves: 4, groups.Mixed: 4,
              groups.Patterns: 1, transactions.Transactions: 16, transactions.Timeouts: 1,
              transactions.OfClassic: 4, transactions.OfConsumers: 4, transactions.Overtaken: 1,
-             transactions.Inspected: 3, rights.Acls: 8, rights.Users: 8}
+             transactions.Inspected: 3, rights.Acls: 8, rights.Users: 8, quotas.Quotas: 3}
 
 
 def expect_none(differences):
@@ -48,6 +48,28 @@ def test_random_requests_get_the_replies_of_a_real_broker(t):
                 sequence(pair).run()
     expect_none(pair.unaccepted)
     equal(pair.never_compared(), [], "the offered versions without a comparison")
+
+
+@pytest.mark.long
+@pytest.mark.timeout(600)
+def test_kafka_configs_prints_the_quotas_as_with_a_real_broker(t):
+    def tool(port, text):
+        done = t.run(*clients.java(), "org.apache.kafka.tools.ConfigCommand", "--bootstrap-server",
+                     f"127.0.0.1:{port}", *text.split(), timeout=120)
+        return done.rc, sorted(sorted(re.split(",? ", s)) for s in done.out.decode().splitlines())
+
+    ports = broker.start(t)[0], kafka_cluster(t)[1].kafka_port
+    both = "--add-config producer_byte_rate=1024,consumer_byte_rate=2048"
+    for text, status in ((f"--alter --user ann {both}", 0),
+                         (f"--alter --user ann --client-defaults {both}", 0),
+                         (f"--alter --client app {both}", 0),
+                         ("--alter --client app --delete-config producer_byte_rate", 0),
+                         ("--alter --user ann --add-config producer_byte_rate=0", 1),
+                         ("--describe --entity-type users", 0), ("--describe --client app", 0),
+                         ("--describe --entity-type users --entity-type clients", 0)):
+        kafka, replog = (tool(port, text) for port in ports)
+        equal(replog, kafka, text)
+        check(replog[0] == status and (status or replog[1]), f"{text}: {replog}")
 
 
 @pytest.mark.long

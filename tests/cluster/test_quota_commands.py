@@ -48,6 +48,25 @@ def test_quotas_are_set_listed_and_deleted(t):
     equal(rows(quota(c, "list --user ann")), pairs, "the remaining quotas")
 
 
+def test_apply_deletes_only_the_quotas_of_an_earlier_apply(t):
+    def apply(*entries):
+        return c.cli("quota", "apply", "--yes", "--", *entries)
+
+    c = t.cluster(1)
+    quota(c, "set --user ann --consume 1K").ok()
+    first = [(None, "app", M, M), (DEFAULT, None, M, None), ("ann", None, M, K)]
+    equal(rows(apply("--user ann --produce 1M", "--client=app  --produce 1M --consume 1M",
+                     "--default-user --produce 1M")), first, "the first quotas")
+    for entry in ("", "--user bob", "--user bob --produce 1M 2M", "--user bob --produce 1M --json"):
+        check("an ENTRY has" in apply("--user eve --produce 1M", entry).text, entry)
+    apply("--user eve --produce 1M", *["--user bob --produce 1M"] * 2).fails("twice")
+    equal(rows(quota(c, "list")), first, "the quotas after mistakes")
+    quota(c, "set --default-user --produce 2M").ok()
+    by_hand = [(DEFAULT, None, 2 * M, None), ("ann", None, None, K)]
+    equal(rows(apply("--client app --consume 2M")), [(None, "app", None, 2 * M), *by_hand], "fewer")
+    equal(rows(apply()), by_hand, "the quotas without an ENTRY")
+
+
 def test_mistakes_with_quotas_are_explained(t):
     c = t.cluster(1)
     for text, reason in {
@@ -60,6 +79,7 @@ def test_mistakes_with_quotas_are_explained(t):
             "list --client a --default-client": "only one", f"list --user {'n' * 256}": "255",
             "set --user * --produce 1M": "--default-user", "set --user= --produce 1M": "a name",
             "set --client <default> --produce 1M": "--default-client",
+            "apply": "--yes", "apply --yes --user a": "ENTRY", "list --yes": "for apply",
             "set --user User:a --produce 1M": "without User:"}.items():
         result = quota(c, text)
         check(result.rc == 2 and reason in result.text, f"quota {text}: {result}")
@@ -76,7 +96,7 @@ def test_quotas_need_the_rights_for_the_settings_of_the_cluster(t):
         site.add(operation, f"--cluster --operation {operation}")
         quota(site.c, "set --user ann --produce 1M").ok()
         for text, is_permitted in (("list", may_list), ("set --user ann --consume 1M", may_change),
-                                   ("delete --user ann", may_change)):
+                                   ("delete --user ann", may_change), ("apply --yes", may_change)):
             result = site.cli(token_of(operation), "quota", *text.split())
             if is_permitted:
                 result.ok()

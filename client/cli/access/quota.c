@@ -1,5 +1,6 @@
-/* replog quota: sets, lists and deletes the quotas of users and client ids. */
+/* replog quota: sets, lists, deletes and applies the quotas of users and client ids. */
 #include "access/quota.h"
+#include "base/error.h"
 #include "client/cli/access/password.h"
 #include "client/cli/common/verbs.h"
 #include "client/cli/topics/rows.h"
@@ -8,6 +9,7 @@ const char help_quota[] =
     "usage: replog quota set WHO [--produce SIZE] [--consume SIZE]\n"
     "       replog quota list [WHO]\n"
     "       replog quota delete WHO [--produce] [--consume]\n"
+    "       replog quota apply --yes [-- ENTRY...]\n"
     "\n"
     "Manages Kafka's quotas for bytes, which apply on both ports. A caller above its rate is\n"
     "slowed down, and gets no error. Members and administrators with credentials are exempt.\n"
@@ -18,6 +20,8 @@ const char help_quota[] =
     "  list    prints USER<TAB>CLIENT<TAB>PRODUCE<TAB>CONSUME for each quota; with WHO, for\n"
     "          those that have these parts\n"
     "  delete  deletes both rates, or the one that is named, and prints what it has deleted\n"
+    "  apply   sets each ENTRY, the options of set in one argument, and prints all quotas.\n"
+    "          Deletes the rates that only an earlier apply has listed. The Helm chart uses this\n"
     "\n"
     "WHO is a user, a client id, or one of each. For each rate, the most exact user decides,\n"
     "and then the most exact client id:\n"
@@ -31,17 +35,19 @@ const char help_quota[] =
     "      --produce SIZE  the bytes a second that WHO may write\n"
     "      --consume SIZE  the bytes a second that WHO may read from each member\n"
     "\n"
+    "      --yes  confirms apply\n"
+    "\n"
     "JSON:\n"
     "One object for each quota.\n"
     "  user, client      a name, <default>, or null\n"
     "  produce, consume  bytes a second, or null\n";
 
-#define VERBS   "set list delete"
+#define VERBS   "set list delete apply"
 #define DEFAULT "<default>"
 
-enum verb { SET, LIST, DELETE };
+enum verb { SET, LIST, DELETE, APPLY };
 enum side { USER, CLIENT, PARTS };
-enum { MATCH_NAME, MATCH_DEFAULT, PLAUSIBLE_RATE = 1024 };
+enum { MATCH_NAME, MATCH_DEFAULT, PLAUSIBLE_RATE = 1024, ALTER_QUOTAS = 49, APPLY_QUOTAS = 30003 };
 static const uint64_t most_rate = 1ULL << 53; /* Kafka's protocol has doubles */
 static const char *const types[PARTS] = {"user", "client-id"};
 static const char *const part_names[PARTS] = {"user", "client"};
@@ -52,6 +58,14 @@ struct rates {
     struct quota_part parts[PARTS];
     uint64_t of[QUOTA_KINDS]; /* 0: none. In the options of delete, 1 selects a rate */
 };
+
+static bool has_who(const struct rates *q) {
+    return q->parts[USER].match || q->parts[CLIENT].match;
+}
+
+static bool has_rate(const struct rates *q) {
+    return q->of[QUOTA_PRODUCE] || q->of[QUOTA_CONSUME];
+}
 
 /* ---- Options */
 
@@ -89,22 +103,29 @@ static bool is_deletion(int argc, char **argv) {
     return false;
 }
 
-static bool take_options(struct cli *cli, int argc, char **argv, struct rates *o) {
-    const int rate = is_deletion(argc, argv) ? no_argument : required_argument;
+/* Without `cli`, it takes only the options of an ENTRY, and prints nothing for another one. */
+static bool take_options(struct cli *cli, int argc, char **argv, struct rates *o, bool *is_sure) {
+    const int rate = cli && is_deletion(argc, argv) ? no_argument : required_argument;
     const struct option own[] = {{"user", required_argument, NULL, 'u'},
                                  {"default-user", no_argument, NULL, 'u'},
                                  {"client", required_argument, NULL, 'i'},
                                  {"default-client", no_argument, NULL, 'i'},
                                  {"produce", rate, NULL, 'p'},
                                  {"consume", rate, NULL, 'c'},
+                                 {"yes", no_argument, NULL, 'y'},
                                  {0}};
-    bool is_valid = true;
-    for (int option; is_valid && (option = cli_option(cli, argc, argv, own)) != -1;)
-        is_valid = option == 'u' || option == 'i'
-                       ? take_part(o, option == 'u' ? USER : CLIENT, optarg)
-                       : option != '?' &&
-                             take_rate(o, option == 'p' ? QUOTA_PRODUCE : QUOTA_CONSUME, optarg);
-    return is_valid;
+    for (;;) {
+        int option =
+            cli ? cli_option(cli, argc, argv, own) : getopt_long(argc, argv, "", own, NULL);
+        if (option == -1 || option == '?') return option == -1;
+        *is_sure |= option == 'y';
+        if ((option == 'u' || option == 'i') &&
+            !take_part(o, option == 'u' ? USER : CLIENT, optarg))
+            return false;
+        if ((option == 'p' || option == 'c') &&
+            !take_rate(o, option == 'p' ? QUOTA_PRODUCE : QUOTA_CONSUME, optarg))
+            return false;
+    }
 }
 
 /* Returns CLI_DONE unless a name is certainly a mistake, although Kafka would accept it. */
@@ -120,18 +141,18 @@ static int check_names(const struct rates *o) {
 }
 
 static int check_usage(enum verb verb, const struct rates *o, const char *extra) {
-    const bool has_rate = o->of[QUOTA_PRODUCE] || o->of[QUOTA_CONSUME];
     if (extra)
         return cli_usage(NULL, "unexpected argument '%.200s': %s", extra,
-                         verb == DELETE && has_rate ? "delete takes no SIZE"
-                                                    : "a name follows --user or --client");
+                         verb == DELETE && has_rate(o) ? "delete takes no SIZE"
+                                                       : "a name follows --user or --client");
     if (verb == LIST)
-        return has_rate ? cli_usage(NULL, "--produce and --consume are for set and delete")
-                        : CLI_DONE;
-    if (!o->parts[USER].match && !o->parts[CLIENT].match)
+        return has_rate(o) ? cli_usage(NULL, "--produce and --consume are for set and delete")
+                           : CLI_DONE;
+    if (!has_who(o))
         return cli_usage(NULL, "missing WHO: --user, --client, --default-user or --default-client");
     if (verb == DELETE) return CLI_DONE;
-    return has_rate ? check_names(o) : cli_usage(NULL, "missing --produce SIZE or --consume SIZE");
+    return has_rate(o) ? check_names(o)
+                       : cli_usage(NULL, "missing --produce SIZE or --consume SIZE");
 }
 
 /* ---- Verbs */
@@ -192,29 +213,37 @@ static replog_status list(struct kafka_caller *k, const struct rates *o, bool is
     return REPLOG_OK;
 }
 
-/* Sets or removes the rates that `q` has. */
-static replog_status alter(struct kafka_caller *k, const struct rates *q, bool removes) {
-    struct kafka_quota_entity entity[PARTS];
-    struct kafka_quota_op ops[QUOTA_KINDS];
-    struct kafka_quota_entry entry = {{entity, 0}, {ops, 0}};
-    for (enum side p = USER; p < PARTS; p++)
-        if (q->parts[p].match)
-            entity[entry.entity.n++] =
-                (struct kafka_quota_entity){slice_of_text(types[p]), q->parts[p].name};
-    for (enum quota_kind kind = QUOTA_PRODUCE; kind < QUOTA_KINDS; kind++) {
-        if (!q->of[kind]) continue;
-        struct kafka_quota_op *op = &ops[entry.ops.n++];
-        *op = (struct kafka_quota_op){slice_of_text(quota_kind_name(kind)), .remove = removes};
-        memcpy(&op->value, &(double){(double)q->of[kind]}, sizeof op->value);
+/* Sets or removes the rates of n entities. */
+static replog_status alter(struct kafka_caller *k, enum verb verb, const struct rates *all,
+                           size_t n) {
+    const struct kafka_api api = {verb == APPLY ? APPLY_QUOTAS : ALTER_QUOTAS, 1,
+                                  &kafka_alter_client_quotas_request_type,
+                                  &kafka_alter_client_quotas_reply_type};
+    struct kafka_alter_client_quotas_request request = {0};
+    if (!KAFKA_FILL(&k->arena, request.entries, n)) return error_no_memory(&k->err, "a request");
+    for (const struct rates *q = all; q < all + n; q++) {
+        struct kafka_quota_entry *e = &request.entries.items[q - all];
+        if (!KAFKA_FILL(&k->arena, e->entity, PARTS) || !KAFKA_FILL(&k->arena, e->ops, QUOTA_KINDS))
+            return error_no_memory(&k->err, "a request");
+        e->entity.n = e->ops.n = 0;
+        for (enum side p = USER; p < PARTS; p++)
+            if (q->parts[p].match)
+                e->entity.items[e->entity.n++] =
+                    (struct kafka_quota_entity){slice_of_text(types[p]), q->parts[p].name};
+        for (enum quota_kind kind = QUOTA_PRODUCE; kind < QUOTA_KINDS; kind++) {
+            if (!q->of[kind]) continue;
+            struct kafka_quota_op *op = &e->ops.items[e->ops.n++];
+            op->key = slice_of_text(quota_kind_name(kind));
+            op->remove = verb == DELETE;
+            memcpy(&op->value, &(double){(double)q->of[kind]}, sizeof op->value);
+        }
     }
-    const struct kafka_alter_client_quotas_request request = {.entries = {&entry, 1}};
-    return kafka_call_alter_client_quotas(k, &request,
-                                          &(struct kafka_alter_client_quotas_reply){0});
+    return kafka_call(k, api, &request, &(struct kafka_alter_client_quotas_reply){0});
 }
 
 /* ALTER_CONFIGS includes DESCRIBE_CONFIGS, so both of these may list the quota. */
 static replog_status set(struct kafka_caller *k, const struct rates *o, struct rows *r) {
-    return alter(k, o, false) ? k->err.status : list(k, o, true, r);
+    return alter(k, SET, o, 1) ? k->err.status : list(k, o, true, r);
 }
 
 static replog_status delete_rates(struct kafka_caller *k, const struct rates *o, struct rows *r) {
@@ -223,31 +252,76 @@ static replog_status delete_rates(struct kafka_caller *k, const struct rates *o,
     struct rates q = reply.entries.n ? rates_of(reply.entries.items) : (struct rates){0};
     if (o->of[QUOTA_PRODUCE] != o->of[QUOTA_CONSUME])
         q.of[o->of[QUOTA_PRODUCE] ? QUOTA_CONSUME : QUOTA_PRODUCE] = 0;
-    if (!q.of[QUOTA_PRODUCE] && !q.of[QUOTA_CONSUME])
+    if (!has_rate(&q))
         return kafka_call_fail(k, REPLOG_NOT_FOUND, "%s: see 'replog quota list'",
                                reply.entries.n ? "this quota has only the other rate"
                                                : "there is no such quota");
-    if (alter(k, &q, true)) return k->err.status;
+    if (alter(k, DELETE, &q, 1)) return k->err.status;
     rows_list(r, "", TITLES);
     print_rates(r, &q);
     return REPLOG_OK;
 }
 
-int cmd_quota(struct cli *cli, int argc, char **argv) {
-    static const char *const names[] = {"set", "list", "delete"};
-    struct rates o = {0};
-    if (verb_is_wrong(argv[1], VERBS) || !take_options(cli, argc, argv, &o)) return CLI_USAGE;
-    if (cli->help) return CLI_DONE;
-    int verb = verb_find(argv[optind], VERBS);
-    if (verb < 0 || check_usage((enum verb)verb, &o, argv[optind + 1])) return CLI_USAGE;
+/* Splits an ENTRY into words, to which *q then points. */
+static int take_entry(struct kafka_caller *k, const char *entry, struct rates *q) {
+    char *text = kafka_allocate(&k->arena, strlen(entry) + 1, 1);
+    char **words = kafka_allocate(&k->arena, strlen(entry) + 2, sizeof *words);
+    bool has_yes = false;
+    int n = 1;
+    if (!text || !words) return cli_failed(REPLOG_RESOURCE_EXHAUSTED, "out of memory");
+    words[0] = memcpy(text, entry, strlen(entry) + 1);
+    for (char *word; (word = strsep(&text, " \t\r\n"));)
+        if (*word) words[n++] = word;
+    optind = opterr = 0;
+    if (take_options(NULL, n, words, q, &has_yes) && !has_yes &&
+        !check_usage(SET, q, words[optind]))
+        return CLI_DONE;
+    return cli_usage(NULL, "an ENTRY has the options of set in one argument, got '%.200s'", entry);
+}
+
+static int apply(struct cli *cli, struct kafka_caller *k, int n, char **entries, struct rows *r) {
+    struct rates *all = kafka_allocate(&k->arena, (size_t)n + 1, sizeof *all);
+    if (!all) return cli_failed(REPLOG_RESOURCE_EXHAUSTED, "out of memory");
+    int failed = CLI_DONE;
+    for (int i = 0; i < n && !failed; i++) failed = take_entry(k, entries[i], &all[i]);
+    if (failed || (failed = cli_connect(cli, NULL))) return failed;
+    k->client = cli->client;
+    if (n == 0) all[n++].parts[USER].match = QUOTA_DEFAULT; /* no change, but it gets the error */
+    return alter(k, APPLY, all, (size_t)n) || list(k, &(struct rates){0}, false, r)
+               ? cli_failed(k->err.status, k->err.text)
+               : CLI_DONE;
+}
+
+static int run(struct cli *cli, struct kafka_caller *k, enum verb verb, const struct rates *o,
+               struct rows *r) {
     int failed = cli_connect(cli, NULL);
     if (failed) return failed;
+    k->client = cli->client;
+    replog_status status = verb == SET    ? set(k, o, r)
+                           : verb == LIST ? list(k, o, false, r)
+                                          : delete_rates(k, o, r);
+    return status ? cli_failed(status, k->err.text) : CLI_DONE;
+}
+
+int cmd_quota(struct cli *cli, int argc, char **argv) {
+    static const char *const names[] = {"set", "list", "delete", "apply"};
+    struct rates o = {0};
+    bool is_sure = false;
+    if (verb_is_wrong(argv[1], VERBS) || !take_options(cli, argc, argv, &o, &is_sure))
+        return CLI_USAGE;
+    if (cli->help) return CLI_DONE;
+    int verb = verb_find(argv[optind], VERBS), n = argc - optind - 1;
+    if (verb < 0) return CLI_USAGE;
+    if (verb == APPLY && (!is_sure || has_who(&o) || has_rate(&o)))
+        return cli_usage(NULL, "apply deletes what it does not list, so it needs --yes. Put all "
+                               "other options into an ENTRY");
+    if (verb != APPLY && is_sure) return cli_usage(NULL, "--yes is for apply");
+    if (verb != APPLY && check_usage((enum verb)verb, &o, argv[optind + 1])) return CLI_USAGE;
     struct kafka_caller k = kafka_caller_of(cli, "quota", names[verb]);
     struct rows rows = {.is_json = cli->json};
-    replog_status status = verb == SET    ? set(&k, &o, &rows)
-                           : verb == LIST ? list(&k, &o, false, &rows)
-                                          : delete_rates(&k, &o, &rows);
+    int failed = verb == APPLY ? apply(cli, &k, n, argv + optind + 1, &rows)
+                               : run(cli, &k, (enum verb)verb, &o, &rows);
     rows_close(&rows);
     kafka_arena_free(&k.arena);
-    return status ? cli_failed(status, k.err.text) : CLI_DONE;
+    return failed;
 }

@@ -50,6 +50,12 @@ access:
 #     acls: [--producer --topic orders, --consumer --topic pay* --group billing]
 users: {}
 
+# Options of `replog quota set`, without quotes. The same Job sets these quotas, and deletes those
+# that were removed here.
+#   - --user billing --produce 10M --consume 50M
+#   - --default-user --produce 1M
+quotas: []
+
 kafka:
   # Opens port 9092 for clients within Kubernetes.
   enabled: false

@@ -1,4 +1,4 @@
-/* DescribeClientQuotas and AlterClientQuotas, for the bytes of users and client ids. */
+/* DescribeClientQuotas, AlterClientQuotas and ApplyQuotas, for the bytes of users and client ids. */
 #include <math.h>
 #include <stdlib.h>
 
@@ -17,6 +17,17 @@ static enum entity_type type_of(struct slice name) {
     enum entity_type type = OF_USER;
     while (type < ENTITY_TYPES && !slice_is(name, entity_types[type])) type++;
     return type;
+}
+
+/* Returns the number of parts. */
+static size_t write_entity(const struct quota *q, struct kafka_quota_entity parts[2]) {
+    size_t n = 0;
+    for (enum entity_type type = OF_USER; type <= OF_CLIENT; type++) {
+        const struct quota_part part = type == OF_USER ? q->user : q->client;
+        if (part.match)
+            parts[n++] = (struct kafka_quota_entity){slice_of_text(entity_types[type]), part.name};
+    }
+    return n;
 }
 
 /* ---- DescribeClientQuotas */
@@ -52,13 +63,8 @@ static bool begin_entity(struct request *r, const struct quota *q,
                          struct kafka_described_quota *d) {
     if (!KAFKA_FILL(&r->arena, d->entity, 2) || !KAFKA_FILL(&r->arena, d->values, QUOTA_KINDS))
         return false;
-    d->entity.n = d->values.n = 0;
-    for (enum entity_type type = OF_USER; type <= OF_CLIENT; type++) {
-        const struct quota_part part = type == OF_USER ? q->user : q->client;
-        if (part.match)
-            d->entity.items[d->entity.n++] =
-                (struct kafka_quota_entity){slice_of_text(entity_types[type]), part.name};
-    }
+    d->entity.n = write_entity(q, d->entity.items);
+    d->values.n = 0;
     return true;
 }
 
@@ -102,20 +108,21 @@ enum step describe_client_quotas_begin(struct request *r) {
 
 /* ---- AlterClientQuotas. The checks return the reason for a refusal, or NULL. */
 
+/* As in Kafka, the last name of a type counts. */
 static const char *take_entity(struct request *r, const struct kafka_quota_entry *e,
                                struct quota *q) {
     *q = (struct quota){0};
     for (size_t i = 0; i < e->entity.n; i++) {
         const struct slice name = e->entity.items[i].entity_name;
         const enum entity_type type = type_of(e->entity.items[i].entity_type);
-        struct quota_part *part = type == OF_USER ? &q->user : &q->client;
         if (type > OF_CLIENT) return "replog has quotas only for the types user and client-id";
-        if (part->match) return "an entity has each type once";
         if (name.data &&
-            (name.size_bytes > QUOTA_MAX_NAME_BYTES || memchr(name.data, 0, name.size_bytes) ||
+            (!name.size_bytes || name.size_bytes > QUOTA_MAX_NAME_BYTES ||
+             memchr(name.data, 0, name.size_bytes) ||
              slice_compare(kafka_text_copy(&r->arena, name, name.size_bytes), name) != 0))
-            return "a name has up to 255 bytes of UTF-8";
-        *part = (struct quota_part){name.data ? QUOTA_NAMED : QUOTA_DEFAULT, name};
+            return "a name has 1 to 255 bytes of UTF-8";
+        *(type == OF_USER ? &q->user : &q->client) =
+            (struct quota_part){name.data ? QUOTA_NAMED : QUOTA_DEFAULT, name};
     }
     return e->entity.n ? NULL : "an entity needs a user or a client-id";
 }
@@ -135,29 +142,27 @@ static const char *take_change(const struct kafka_quota_op *op, struct quota *q)
     return NULL;
 }
 
-static const char *check(struct request *r, const struct kafka_quota_entry *e, struct quota *q) {
+static const char *check_changes(const struct kafka_quota_entry *e) {
     bool has_kind[QUOTA_KINDS + 1] = {0};
-    const char *flaw = take_entity(r, e, q);
+    const char *flaw = NULL;
     for (size_t i = 0; !flaw && i < e->ops.n; i++) {
-        flaw = take_change(&e->ops.items[i], q);
-        if (!flaw && has_kind[q->kind]) flaw = "the request changes one quota of this entity twice";
-        has_kind[q->kind] = q->kind < QUOTA_KINDS;
+        struct quota q;
+        flaw = take_change(&e->ops.items[i], &q);
+        if (!flaw && has_kind[q.kind]) flaw = "the request changes one quota of this entity twice";
+        has_kind[q.kind] = q.kind < QUOTA_KINDS;
     }
     return flaw;
 }
 
-static void add_changes(struct access_work *w, const struct kafka_quota_entry *e, struct quota q) {
-    for (size_t i = 0; i < e->ops.n; i++) {
-        struct buffer key = {0}, value = {0}, text = {0};
-        uint8_t bytes[QUOTA_KEY_BYTES];
-        if (take_change(&e->ops.items[i], &q) || q.kind == QUOTA_KINDS) continue;
-        const struct slice encoded = quota_key(&q, bytes);
-        if (!q.rate && !rights_find(w->rights, encoded)) continue;
-        buffer_append(&key, encoded.data, encoded.size_bytes);
-        quota_encode(&q, &value);
-        quota_print(&q, &text);
-        access_work_add(w, &key, &value, &text);
-    }
+static void add_change(struct access_work *w, const struct quota *q) {
+    struct buffer key = {0}, value = {0}, text = {0};
+    uint8_t bytes[QUOTA_KEY_BYTES];
+    const struct slice encoded = quota_key(q, bytes);
+    if (!q->rate && !rights_find(w->rights, encoded)) return;
+    buffer_append(&key, encoded.data, encoded.size_bytes);
+    quota_encode(q, &value);
+    quota_print(q, &text);
+    access_work_add(w, &key, &value, &text);
 }
 
 static enum step finish(struct request *r) {
@@ -173,9 +178,9 @@ static enum step finish(struct request *r) {
 }
 
 struct checked {
-    struct slice key; /* of the entity; must be the first field */
+    struct slice key; /* of the entity, empty for an invalid one; must be the first field */
     struct quota quota;
-    size_t index;
+    const struct kafka_quota_entry *entry;
     const char *flaw;
 };
 
@@ -183,36 +188,63 @@ static int compare_keys(const void *a, const void *b) {
     return slice_compare(*(const struct slice *)a, *(const struct slice *)b);
 }
 
-/* All changes of an entity are made, or none. */
-static enum step alter(struct request *r) {
+/* Returns the entries in the order of their keys, or NULL. Leaves one result for each entity, at
+ * the same index. */
+static struct checked *check_entries(struct request *r) {
     const struct kafka_alter_client_quotas_request *in = r->in;
-    const struct kafka_alter_client_quotas_reply *out = r->out;
-    const size_t n = in->entries.n;
-    struct checked *all = kafka_allocate(&r->arena, n + 1, sizeof *all);
-    for (struct checked *c = all; all && c < all + n; c++) {
+    struct kafka_alter_client_quotas_reply *out = r->out;
+    struct checked *all = kafka_allocate(&r->arena, in->entries.n + 1, sizeof *all);
+    size_t n = 0;
+    if (!all) return NULL;
+    for (struct checked *c = all; c < all + in->entries.n; c++) {
         uint8_t bytes[QUOTA_KEY_BYTES];
-        c->index = (size_t)(c - all);
-        c->flaw = check(r, &in->entries.items[c->index], &c->quota);
-        c->quota.kind = QUOTA_PRODUCE;
-        if (!c->flaw) c->key = request_copy(r, quota_key(&c->quota, bytes));
+        c->entry = &in->entries.items[c - all];
+        c->flaw = take_entity(r, c->entry, &c->quota);
+        if (c->flaw) continue;
+        c->key = request_copy(r, quota_key(&c->quota, bytes));
+        c->flaw = check_changes(c->entry);
     }
-    if (!all || r->arena.failed) return STEP_DONE;
-    qsort(all, n, sizeof *all, compare_keys);
-    for (struct checked *c = all; c < all + n; c++) {
-        struct kafka_altered_quota *result = &out->entries.items[c->index];
-        if (!c->flaw && ((c > all && !compare_keys(c - 1, c)) || !compare_keys(c, c + 1)))
-            c->flaw = "the request names this entity twice";
-        if (!c->flaw && !in->validate_only)
-            add_changes(r->state, &in->entries.items[c->index], c->quota);
+    if (r->arena.failed) return NULL;
+    qsort(all, in->entries.n, sizeof *all, compare_keys);
+    for (const struct checked *c = all; c < all + in->entries.n; c++)
+        if (n > 0 && c->key.size_bytes && compare_keys(c, &all[n - 1]) == 0)
+            all[n - 1].flaw = "the request names this entity twice";
+        else
+            all[n++] = *c;
+    out->entries.n = n;
+    for (const struct checked *c = all; c < all + n; c++) {
+        struct kafka_altered_quota *result = &out->entries.items[c - all];
+        result->entity.items = c->entry->entity.items;
+        result->entity.n = c->entry->entity.n;
+        if (c->key.size_bytes && KAFKA_FILL(&r->arena, result->entity, 2))
+            result->entity.n = write_entity(&c->quota, result->entity.items);
         if (!c->flaw) continue;
         result->error_code = KAFKA_INVALID_REQUEST;
         result->error_message = slice_of_text(c->flaw);
         request_log_refusal(r, NULL, c->flaw);
     }
+    return all;
+}
+
+static void add_changes(struct access_work *w, const struct checked *c, bool is_applied) {
+    struct quota q = c->quota;
+    q.is_applied = is_applied;
+    for (size_t i = 0; i < c->entry->ops.n; i++)
+        if (!take_change(&c->entry->ops.items[i], &q) && q.kind < QUOTA_KINDS) add_change(w, &q);
+}
+
+/* All changes of an entity are made, or none. */
+static enum step alter(struct request *r) {
+    const struct kafka_alter_client_quotas_request *in = r->in;
+    const struct kafka_alter_client_quotas_reply *out = r->out;
+    const struct checked *all = check_entries(r);
+    if (!all) return STEP_DONE;
+    for (size_t i = 0; i < out->entries.n && !in->validate_only; i++)
+        if (!all[i].flaw) add_changes(r->state, &all[i], false);
     return access_work_commit(r->state, finish);
 }
 
-enum step alter_client_quotas_begin(struct request *r) {
+static enum step begin_changes(struct request *r, step_fn *next) {
     const struct kafka_alter_client_quotas_request *in = r->in;
     struct kafka_alter_client_quotas_reply *out = r->out;
     const enum kafka_error error = rights_need_over_cluster(r, ACL_ALTER_CONFIGS);
@@ -220,5 +252,50 @@ enum step alter_client_quotas_begin(struct request *r) {
     for (size_t i = 0; i < in->entries.n; i++)
         out->entries.items[i] = (struct kafka_altered_quota){
             error, {0}, {in->entries.items[i].entity.items, in->entries.items[i].entity.n}};
-    return error ? STEP_DONE : access_work_begin(r, alter);
+    return error ? STEP_DONE : access_work_begin(r, next);
+}
+
+enum step alter_client_quotas_begin(struct request *r) {
+    return begin_changes(r, alter);
+}
+
+/* ---- ApplyQuotas, replog's own API for `replog quota apply`. It has the messages of
+ * AlterClientQuotas. It marks its rates, so that the next request deletes those that it omits. */
+
+static bool is_listed(const struct checked *all, size_t n, struct quota q) {
+    const char *name = quota_kind_name(q.kind);
+    uint8_t bytes[QUOTA_KEY_BYTES];
+    q.kind = QUOTA_PRODUCE;
+    const struct slice key = quota_key(&q, bytes);
+    const struct checked *c = bsearch(&key, all, n, sizeof *all, compare_keys);
+    for (size_t i = 0; c && i < c->entry->ops.n; i++)
+        if (slice_is(c->entry->ops.items[i].key, name)) return true;
+    return false;
+}
+
+/* Changes nothing if any entry is invalid. */
+static enum step apply(struct request *r) {
+    const struct kafka_alter_client_quotas_request *in = r->in;
+    const struct kafka_alter_client_quotas_reply *out = r->out;
+    struct access_work *w = r->state;
+    const struct checked *all = check_entries(r);
+    if (!all || in->validate_only) return STEP_DONE;
+    for (size_t i = 0; i < out->entries.n; i++)
+        if (all[i].flaw) return STEP_DONE;
+    for (size_t i = 0; i < out->entries.n; i++) add_changes(w, &all[i], true);
+    for (size_t i = 0; i < rights_count(w->rights); i++) {
+        struct quota q;
+        if (!quota_decode(w->rights->items[i], &q) || !q.is_applied ||
+            is_listed(all, out->entries.n, q))
+            continue;
+        q.rate = 0;
+        add_change(w, &q);
+    }
+    return access_work_commit(w, finish);
+}
+
+/* Only an entry has an error code, so the request needs one. It need not have a change. */
+enum step apply_quotas_begin(struct request *r) {
+    const struct kafka_alter_client_quotas_request *in = r->in;
+    return in->entries.n ? begin_changes(r, apply) : STEP_DONE;
 }

@@ -21,7 +21,7 @@ TIMEOUT_MS = 30_000
 UNKNOWN_ID = bytes(range(16))
 CHANGE_RIGHTS = {"CreateAcls", "DeleteAcls", "AlterUserScramCredentials"}
 CHANGE_METADATA = {"CreateTopics", "DeleteTopics", "CreatePartitions", "AlterConfigs",
-                   "IncrementalAlterConfigs", "Metadata", *CHANGE_RIGHTS}
+                   "IncrementalAlterConfigs", "Metadata", "AlterClientQuotas", *CHANGE_RIGHTS}
 WRITES = {"AlterConfigs", "IncrementalAlterConfigs", "Produce", "DeleteRecords", "OffsetCommit",
           "OffsetDelete", "JoinGroup", "SyncGroup", "LeaveGroup", "DeleteGroups",
           "ConsumerGroupHeartbeat", *CHANGE_RIGHTS}
@@ -132,7 +132,7 @@ class Pair:
         """`trace` is a file for all requests and differences."""
         self.servers = Both(Server("kafka", kafka_port), Server("replog", replog_port))
         self.kafka, self.replog = self.servers
-        self.trace, self.n_marks = trace, 0
+        self.trace, self.n_marks, self.n_differences = trace, 0, 0
         self.topics = {}  # the alias of the id and the number of partitions, by name
         self.compared, self.unaccepted = set(), []
         names = {api.key: name for name, api in kafka_messages.served_apis().items()}
@@ -193,6 +193,7 @@ class Pair:
     def compare(self, title, kafka, replog):
         """Returns true if only one of the replies reports a success."""
         lines = [f"{title} {line}" for line in replies.differences(kafka, replog)]
+        self.n_differences += len(lines)
         for line in lines:
             if not accepted.is_accepted(line):
                 self.unaccepted.append(line)

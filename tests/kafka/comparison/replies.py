@@ -11,7 +11,7 @@ LOCAL = {"cluster_id", "port", "producer_id", "log_dir", "partition_size", "tota
          "usable_bytes", "finalized_features_epoch", "log_end_offset"}
 # An item of an array is known by the first of these fields that it has.
 KEYS = ("name", "partition_index", "group_id", "member_id", "resource_name", "topic_id", "api_key",
-        "user", "batch_index", "transactional_id", "mechanism")
+        "user", "batch_index", "transactional_id", "mechanism", "entity_type")
 OF_ACLS = ("pattern_type", "principal", "host", "operation", "permission_type")  # also in the key
 HOUR_MS = 3_600_000
 
@@ -32,6 +32,9 @@ def by_key(items):
         key = str(next((item[k] for k in KEYS if item.get(k) is not None), ""))
         key += f"/{item['resource_type']}" if "resource_type" in item else ""
         key += "".join(f"/{item[k]}" for k in OF_ACLS if k in item and "port" not in item)
+        key += ",".join(sorted(f"{e['entity_type']}={e['entity_name']}"
+                               for e in item.get("entity", ())))
+        key += item["key"] if item.keys() == {"key", "value"} else ""
         if key in found and item.keys() - {"name", "topic_id"} == {"partitions"}:
             found[key] = item | {"partitions": found[key]["partitions"] + item["partitions"]}
             continue

@@ -18,6 +18,8 @@
     {{- $entries = append $entries (print $user " " .) }}
   {{- end }}
 {{- end }}
+{{- $commands = append $commands
+    (concat (list "quota" "apply" "--yes" "--") (.Values.quotas | default list)) }}
 {{- $commands = prepend $commands (concat (list "acl" "apply" "--yes") $entries) -}}
 metadata:
   labels:
@@ -74,8 +76,8 @@ spec:
 
 {{- $name := include "replog.name" . }}
 {{- $pod := include "replog.usersPod" . -}}
-# Sets the users, and revokes removed ones, also the last one. It is no hook, because Helm would
-# wait for it before anybody can run `init`.
+# Sets the users and quotas, and deletes removed ones, also the last one. It is no hook, because
+# Helm would wait for it before anybody can run `init`.
 apiVersion: batch/v1
 kind: Job
 metadata:
