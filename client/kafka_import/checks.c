@@ -5,7 +5,6 @@
 #include "base/error.h"
 #include "client/kafka_import/defaults.h"
 #include "client/kafka_import/groups.h"
-#include "client/kafka_import/quotas.h"
 #include "client/kafka_import/topic_settings.h"
 #include "client/kafka_import/unread.h"
 #include "client/lib/calls/probe.h"
@@ -79,7 +78,7 @@ static replog_status check_all(struct import *im, enum moment moment, struct che
     if (status) return status;
     if (im->lists) sight_list_omitted(im, moment == AT_PLAN || !im->pattern);
     status = check_members(im, err);
-    if (!status) status = quotas_check(im, err);
+    if (!status) status = quotas_choose(im, &c->quotas, err);
     if (!status) status = groups_fetch(im, moment != AT_PLAN, &c->n_groups, err);
     return status ? status : unread_check(im, err);
 }
@@ -100,5 +99,6 @@ replog_status checks_run(struct import *im, enum moment moment, struct checks *c
 
 void checks_free(struct checks *c) {
     acls_free(&c->acls);
+    quotas_free(&c->quotas);
     sight_free(&c->sight);
 }

@@ -275,8 +275,7 @@ static replog_status commit_positions(struct import *im, struct import_topic *t,
                      t->name);
 }
 
-static replog_status hand_over(struct import *im, const struct chosen_acls *acls,
-                               replog_error *err) {
+static replog_status hand_over(struct import *im, const struct checks *checks, replog_error *err) {
     replog_status status = REPLOG_OK;
     EACH_TOPIC (im, t)
         if (!status && t->stage == STAGE_BEGUN && !(status = import_check_signal(err)))
@@ -284,7 +283,8 @@ static replog_status hand_over(struct import *im, const struct chosen_acls *acls
     EACH_TOPIC (im, t)
         if (!status && t->stage == STAGE_BEGUN && !(status = import_check_signal(err)))
             status = topic_settings_apply(im, t, err);
-    if (!status) status = acls_create(im, acls, err);
+    if (!status) status = acls_create(im, &checks->acls, err);
+    if (!status) status = quotas_create(im, &checks->quotas, err);
     return status ? status : target_release(im, err);
 }
 
@@ -325,7 +325,7 @@ static replog_status finish(struct import *im, replog_error *err) {
     if (!rests) return error_no_memory(err, "the partitions");
     replog_status status = copy_rest(im, rests, err);
     if (!status) status = prove(im, rests, &checks, err);
-    if (!status) status = hand_over(im, &checks.acls, err);
+    if (!status) status = hand_over(im, &checks, err);
     if (!status) print_proof(im, checks.n_groups);
     EACH_PARTITION (im, p)
         if (!status && has_late_records(p))

@@ -154,14 +154,18 @@ def test_groups_of_all_types_quotas_and_defaults_are_named(t: Test) -> None:
         equal(Group(wire(old), name).commit("lines", {0: 1}, note), [0], "the commit")
     rate = {"value": struct.unpack("q", struct.pack("d", 1024))[0]}
     for entity, key in (({"user": "ann", "client-id": None}, "producer_byte_rate"),
+                        ({"user": "ann", "client-id": None}, "request_percentage"),
                         ({"ip": "10.0.0.7"}, "connection_creation_rate")):
         call(wire(old), "AlterClientQuotas", 1, entries=[{
             "entity": [{"entity_type": k, "entity_name": v} for k, v in entity.items()],
             "ops": [{"key": key, **rate}]}])
-    quotas, groups = ["ip=10.0.0.7", "user=ann,client-id=<default>"], ["", "chatty", "g" * 300]
+    quotas = ["ip=10.0.0.7", "user=ann,client-id=<default>,request_percentage"]
+    groups = ["", "chatty", "g" * 300]
     becomes(lambda: sorted(findings(imp.call("plan"), "refused")),
             sorted([*quotas, *groups, "senders"]), 60, "the refusals of the plan")
-    check("producer_byte_rate=1024" in refusals(imp)[quotas[1]], "the value of a quota")
+    check("request_percentage=1024" in refusals(imp)[quotas[1]], "the value of a quota")
     names = [*(f"quota:{q}" for q in quotas), *(f"group:{g}" for g in [*groups, "senders"])]
     imp.call("finish", *(word for name in names for word in ("--without", name))).ok()
     equal(Group(connect(imp.c), "fine").fetch(), (0, {"lines": (1, "a\0b", 0)}), "the position")
+    equal(imp.c.cli("quota", "list").ok().json,
+          [{"user": "ann", "client": "<default>", "produce": 1024, "consume": None}], "the quotas")

@@ -1,7 +1,7 @@
 """Tests replog-import with a target of the last release. Another replog is the source."""
 
-from harness import equal
-from importing import Import, findings
+from harness import check, equal
+from importing import Import, findings, refusals
 from kafka_clusters import bootstrap, connect, kafka_cluster
 from kafka_codecs import ZSTD
 from kafka_wire import PAST, Record, batch
@@ -24,3 +24,18 @@ def an_import_needs_no_upgrade_from(t, old):
         for topic in policies:
             equal(connect(c).read(topic), k.read(topic), f"{topic} {moment} the upgrade")
         c.cli("upgrade", "--accept-compaction").ok()
+
+
+@for_releases(min_level=FLOOR, max_level=FLOOR)
+def quotas_need_the_upgrade_from(t, old):
+    source, c = kafka_cluster(t, name="source"), old.cluster(1, kafka=True)
+    upgrade_all(c)
+    connect(source).create("orders")
+    source.cli(*(words := ("quota", "set", "--user", "ann", "--produce", "1M"))).ok()
+    c.cli(*words).fails("replog upgrade")
+    c.cli("quota", "apply", "--yes").ok()  # the Helm chart without quotas
+    imp = Import(t, None, c, "--bootstrap-server", bootstrap(source))
+    check("replog upgrade" in refusals(imp)["user=ann"], "the refusal names the remedy")
+    c.cli("upgrade").ok()
+    imp.call("finish").ok()
+    equal(c.cli("quota", "list").ok().json, source.cli("quota", "list").ok().json, "the quotas")
