@@ -15,7 +15,7 @@ struct chosen_quotas {
 /* Chooses the rates that replog lacks, unless --without names them. Refuses those that it cannot
  * take, or has with another value. Also refuses a source that does not show its quotas. */
 replog_status quotas_choose(struct import *im, struct chosen_quotas *chosen, replog_error *err);
-/* Call it after the last record, because a quota also binds an import without credentials. */
+/* Sets the rates. Call it after the last record: they also bind an import without credentials. */
 replog_status quotas_create(struct import *im, const struct chosen_quotas *chosen,
                             replog_error *err);
 void quotas_free(struct chosen_quotas *chosen);

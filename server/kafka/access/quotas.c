@@ -1,4 +1,4 @@
-/* DescribeClientQuotas, AlterClientQuotas and ApplyQuotas, for the bytes of users and client ids. */
+/* DescribeClientQuotas, AlterClientQuotas and ApplyQuotas: the rates of users and client ids. */
 #include <math.h>
 #include <stdlib.h>
 
