@@ -264,13 +264,22 @@ groups:
 
       - alert: ReplogKafkaGroupStalled
         expr: >-
-          max by (cluster, group_id, group) (replog_kafka_group_lag_records > 0
-            and changes(replog_kafka_group_position[5m]) == 0
+          max by (cluster, group_id, group, topic_id, topic) (
+            replog_kafka_group_topic_lag_records > 0
+            and changes(replog_kafka_group_topic_position[5m]) == 0
             and on (cluster, instance) replog_role{role="leader"} == 1)
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "A group of Kafka's clients has records to read, and commits no progress."
+          runbook: docs/operate/runbooks.md#a-kafka-group-makes-no-progress
+
+      - alert: ReplogKafkaGroupsOmitted
+        expr: max by (cluster) (replog_kafka_groups_omitted) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Some groups with members have no metrics, so no alert watches their lag."
           runbook: docs/operate/runbooks.md#a-kafka-group-makes-no-progress
 
       # Leaves out the requests of tools, and the errors by which clients learn of elections, new

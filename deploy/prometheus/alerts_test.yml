@@ -889,31 +889,52 @@ tests:
               summary: A topic lacks a partition.
               runbook: docs/operate/runbooks.md#a-topic-lacks-a-partition
 
-  - name: a group stands; one that moves, or has no lag, does not count
+  - name: a group stands in one topic; topics in which it moves, or has no lag, do not count
     interval: 1m
     input_series:
       - series: replog_role{cluster="a",instance="a1",role="leader"}
         values: 1x30
-      - series: replog_kafka_group_lag_records{cluster="a",instance="a1",group_id="1"}
+      - series: >-
+          replog_kafka_group_topic_lag_records{cluster="a",group_id="1",topic_id="7",instance="a1"}
         values: 7x30
-      - series: replog_kafka_group_position{cluster="a",instance="a1",group_id="1"}
+      - series: >-
+          replog_kafka_group_topic_position{cluster="a",group_id="1",topic_id="7",instance="a1"}
         values: 50x30
-      - series: replog_kafka_group_lag_records{cluster="a",instance="a1",group_id="3"}
+      - series: >-
+          replog_kafka_group_topic_lag_records{cluster="a",group_id="1",topic_id="8",instance="a1"}
         values: 7x30
-      - series: replog_kafka_group_position{cluster="a",instance="a1",group_id="3"}
+      - series: >-
+          replog_kafka_group_topic_position{cluster="a",group_id="1",topic_id="8",instance="a1"}
         values: 50+1x30
-      - series: replog_kafka_group_lag_records{cluster="a",instance="a1",group_id="5"}
+      - series: >-
+          replog_kafka_group_topic_lag_records{cluster="a",group_id="5",topic_id="7",instance="a1"}
         values: 0x30
-      - series: replog_kafka_group_position{cluster="a",instance="a1",group_id="5"}
+      - series: >-
+          replog_kafka_group_topic_position{cluster="a",group_id="5",topic_id="7",instance="a1"}
         values: 50x30
     alert_rule_test:
       - {alertname: ReplogKafkaGroupStalled, eval_time: 9m, exp_alerts: []}
       - alertname: ReplogKafkaGroupStalled
         eval_time: 15m
         exp_alerts:
-          - exp_labels: {cluster: a, group_id: "1", severity: warning}
+          - exp_labels: {cluster: a, group_id: "1", topic_id: "7", severity: warning}
             exp_annotations:
               summary: A group of Kafka's clients has records to read, and commits no progress.
+              runbook: docs/operate/runbooks.md#a-kafka-group-makes-no-progress
+
+  - name: groups with members lack metrics
+    interval: 1m
+    input_series:
+      - series: replog_kafka_groups_omitted{cluster="a",instance="a1"}
+        values: 0x14 2x15
+    alert_rule_test:
+      - {alertname: ReplogKafkaGroupsOmitted, eval_time: 20m, exp_alerts: []}
+      - alertname: ReplogKafkaGroupsOmitted
+        eval_time: 26m
+        exp_alerts:
+          - exp_labels: {cluster: a, severity: warning}
+            exp_annotations:
+              summary: Some groups with members have no metrics, so no alert watches their lag.
               runbook: docs/operate/runbooks.md#a-kafka-group-makes-no-progress
 
   - name: a transaction stays open; successive ones and a member that lags do not count

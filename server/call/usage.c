@@ -35,6 +35,7 @@ struct account {
         uint64_t at_ms, totals[USAGE_FIGURES];
     } older, newer;
 
+    uint64_t id;
     struct principal user;
     struct slice client;
     size_t key_bytes;
@@ -47,7 +48,7 @@ struct usage {
     struct shares shares;
     struct mutex lock; /* guards all fields below */
     struct rights *quotas;
-    uint64_t sampled_ms;
+    uint64_t sampled_ms, last_id;
     size_t n;
     TAILQ_HEAD(, account) by_age; /* the longest idle one comes first */
     LIST_HEAD(, account) by_hash[USAGE_MAX_ACCOUNTS];
@@ -133,6 +134,7 @@ static struct account *find_locked(struct usage *all, enum quota_scope scope, st
     }
     make_room_locked(all, now_ms);
     a->all = all;
+    if (scope == QUOTA_OF_PAIR) a->id = ++all->last_id;
     a->older.at_ms = a->newer.at_ms = a->used_ms = now_ms;
     LIST_INSERT_HEAD(&all->by_hash[place], a, of_hash);
     TAILQ_INSERT_TAIL(&all->by_age, a, of_age);
@@ -296,6 +298,7 @@ void usage_tick(struct server *s) {
 static void describe_locked(struct account *a, uint64_t now_ms, struct usage_row *row) {
     const double seconds = (double)max_u64(now_ms - min_u64(now_ms, a->older.at_ms), 1000) / 1000;
     review_locked(a);
+    row->id = a->id;
     memcpy(row->user, a->user.name, strlen(a->user.name));
     memcpy(row->client, a->client.data, a->client.size_bytes);
     memcpy(row->limits, a->limits, sizeof row->limits);

@@ -63,6 +63,7 @@ uint64_t usage_wait_ms(struct caller caller, enum quota_kind kind, struct turn t
 
 /* One caller. Its names may have any bytes. */
 struct usage_row {
+    uint64_t id; /* reveals no name. It is unique only within this process */
     char user[USAGE_NAME_BYTES], client[USAGE_NAME_BYTES];
     uint64_t totals[USAGE_FIGURES];
     double rates[USAGE_FIGURES]; /* for a second, as the mean of the last 5 to 10 s */

@@ -22,7 +22,9 @@ enum MHD_Result http_handle(void *user, struct MHD_Connection *connection, const
 
 /* Appends all metrics in the text format of Prometheus (metrics.c). */
 void metrics_render(struct server *s, struct buffer *out);
-/* Appends the part of them that describes the process (metrics_process.c). */
+/* Each of these appends a part of them, and has a file such as metrics_process.c. */
 void metrics_render_process(const struct server *s, struct buffer *out);
+void metrics_render_groups(struct server *s, struct buffer *out);
+void metrics_render_callers(struct server *s, struct buffer *out);
 
 #endif

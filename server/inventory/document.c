@@ -18,9 +18,13 @@ struct inventory_offset {
 #define AMOUNT(type, kind, name) \
     {#name, LISTING_##kind, offsetof(struct inventory_##type, amounts.name)}
 #define AMOUNTS(type) AMOUNT(type, SUM, records), AMOUNT(type, SUM, bytes), \
-    AMOUNT(type, SUM, key_bytes), AMOUNT(type, SUM, records_per_s), \
-    AMOUNT(type, SUM, bytes_per_s), AMOUNT(type, SUM, timers), AMOUNT(type, SUM, timer_bytes), \
+    AMOUNT(type, SUM, key_bytes), AMOUNT(type, RATE, records_per_s), \
+    AMOUNT(type, RATE, bytes_per_s), AMOUNT(type, SUM, timers), AMOUNT(type, SUM, timer_bytes), \
     AMOUNT(type, MAX, timer_late_ms)
+#define FLOW(flow, kind, name, field) \
+    {#flow "_" name, LISTING_##kind, offsetof(struct inventory_caller, flow.field)}
+#define FLOWS(flow) FLOW(flow, RATE, "per_s", bytes_per_s), FLOW(flow, NUMBER, "quota", quota), \
+    FLOW(flow, TEXT, "scope", scope)
 #define LISTING(name, fields, rows, n) ((struct listing){name, fields, rows, n, sizeof *(rows), 0})
 
 static const struct listing_field topic_fields[] = {
@@ -42,11 +46,15 @@ static const struct listing_field offset_fields[] = {
 static const struct listing_field queue_fields[] = {
     FIELD(queue, NAME, log), FIELD(queue, NUMBER, log_id), FIELD(queue, NUMBER, topic_id),
     JOBS(SUM, waiting), JOBS(SUM, open), JOBS(SUM, parked), JOBS(MAX, oldest_ms),
+    FIELD(queue, SUM, failing), FIELD(queue, NUMBER, unchecked),
     FIELD(queue, SUM, dead_letters), FIELD(queue, NUMBER, lease_ms), FIELD(queue, NUMBER, attempts),
     FIELD(queue, FLAG, at_limit), FIELD(queue, FLAG, paused), FIELD(queue, FLAG, ordered), {0}};
 static const struct listing_field txn_fields[] = {
     FIELD(txn, NAME, topic), FIELD(txn, NUMBER, topic_id), FIELD(txn, NUMBER, partitions),
     FIELD(txn, MAX, age_ms), {0}};
+static const struct listing_field caller_fields[] = {
+    FIELD(caller, NAME, client), FLOWS(produce), FLOWS(consume),
+    FIELD(caller, RATE, requests_per_s), FIELD(caller, MAX, throttled_percent), {0}};
 // clang-format on
 
 static struct listing list_of(const struct inventory *v, enum inventory_list list) {
@@ -134,13 +142,13 @@ static bool put_details(struct buffer *out, const struct inventory_document *d,
     while (i < INVENTORY_LISTS && !q->get(q->user, parameters[i])) i++;
     if (i == INVENTORY_LISTS) return false;
     const struct listing l = list_of(d->inventory, i);
-    uint64_t id = listing_number(q->get(q->user, parameters[i]), UINT64_MAX);
-    const void *row = listing_find(&l, id);
+    const void *row = listing_find(&l, q->get(q->user, parameters[i]));
     if (!row) return true;
     json_open_object(out, "item");
     listing_put_row(out, &l, row);
     json_close_object(out);
-    lag_history_json(&d->histories[i], id, d->inventory->measured_ms, "history", out);
+    lag_history_json(&d->histories[i], ((const struct inventory_row *)row)->id,
+                     d->inventory->measured_ms, "history", out);
     if (i == INVENTORY_TOPICS) put_topic(out, d->inventory, row, q);
     if (i == INVENTORY_GROUPS) put_group(out, d->inventory, row, q);
     return true;
@@ -171,7 +179,9 @@ void inventory_document_put(const struct inventory_document *d, const struct lis
         }
         if (v->txns.n)
             listing_put(out, &LISTING("transactions", txn_fields, v->txns.items, v->txns.n), query);
+        listing_put(out, &LISTING("callers", caller_fields, v->callers.items, v->callers.n), query);
     }
+    if (v) json_bool_member(out, "catches_up", !v->is_current);
     if (v) json_bool_member(out, "hides_names", !v->with_names);
     json_close_object(out);
     buffer_u8(out, '\n');

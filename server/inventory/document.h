@@ -16,8 +16,8 @@ struct inventory_document {
 
 /* Takes ownership of a finished inventory, and frees the previous one. */
 void inventory_document_renew(struct inventory_document *d, struct inventory *v);
-/* Appends all lists (listing_put). With an id in the parameter `topic`, `group` or `queue`, appends
- * that row as `item` instead, if it exists, with its `history` and its own lists. */
+/* Appends all lists (listing_put). With an id or a name in the parameter `topic`, `group` or
+ * `queue`, appends that row as `item` instead, if it exists, with its `history` and its lists. */
 void inventory_document_put(const struct inventory_document *d, const struct listing_query *query,
                             struct buffer *out);
 

@@ -6,7 +6,6 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "record/bookmark.h"
-#include "base/hash.h"
 #include "kafka/groups/group_lag.h"
 #include "kafka/text.h"
 #include "replica/job_figures.h"
@@ -33,6 +32,8 @@ void inventory_free(struct inventory *v) {
     free(v->topics.items);
     free(v->groups.items);
     free(v->positions.items);
+    free(v->readings.items);
+    free(v->callers.items);
     free(v->queues.items);
     free(v->txns.items);
     kafka_arena_free(&v->texts);
@@ -48,7 +49,7 @@ static const char *copy_text(struct inventory *v, struct slice text) {
     return copy && text.size_bytes ? memcpy(copy, text.data, text.size_bytes) : "";
 }
 
-static const char *copy_name(struct inventory *v, struct slice name) {
+const char *inventory_copy_name(struct inventory *v, struct slice name) {
     return v->with_names ? copy_text(v, name) : NULL;
 }
 
@@ -127,7 +128,7 @@ static replog_status add_consumer(struct inventory *v, const struct log_state *s
     if (c && !log_has_lost(s, c) && !bookmark_has_name(c->name) &&
         c->next_seq < lower_limit(log->consumer_seq, s->end.data_seq + 1)) {
         log->consumer_seq = c->next_seq;
-        log->consumer = copy_name(v, name);
+        log->consumer = inventory_copy_name(v, name);
     }
     consumer_table_free(table);
     return status;
@@ -159,7 +160,6 @@ static replog_status scan_logs(struct inventory *v, struct store *store, replog_
 struct scanning {
     struct inventory *v;
     struct store *store;
-    struct group_figures *figures;
     struct lag_walk walk;
     struct inventory_log *log;                  /* the last result of find_log */
     struct inventory_group group;               /* whose partitions are being added */
@@ -177,6 +177,19 @@ static replog_status find_log(void *user, struct slice name, struct lag_log *fou
     return REPLOG_OK;
 }
 
+static void add_reading(struct scanning *x, const struct inventory_topic *t,
+                        const struct partition_lag *p) {
+    struct inventory *v = x->v;
+    if (t->last_reading == v->readings.n && v->readings.n < INVENTORY_MAX_POSITIONS) {
+        if ((x->failed |= !GROW(v->readings))) return;
+        v->readings.items[v->readings.n++] = (struct inventory_reading){.topic = x->log->topic};
+    }
+    if (t->last_reading >= v->readings.n) return;
+    struct inventory_reading *r = &v->readings.items[t->last_reading];
+    r->lag += p->lag;
+    r->position += p->offset < 0 ? 0 : (uint64_t)p->offset;
+}
+
 static void add_position(void *user, const struct partition_lag *p) {
     struct scanning *x = user;
     struct inventory *v = x->v;
@@ -184,16 +197,19 @@ static void add_position(void *user, const struct partition_lag *p) {
     if (t->last_group != v->groups.n + 1) {
         t->last_group = v->groups.n + 1;
         t->last_group_lag = 0;
+        t->last_reading = v->readings.n;
         t->groups++;
         x->group.topics++;
     }
+    add_reading(x, t, p);
     x->group.partitions++;
     t->last_group_lag += p->lag;
     t->row.lag = max_u64(t->row.lag, t->last_group_lag);
     x->log->row.lag = max_u64(x->log->row.lag, p->lag);
     if (v->positions.n == INVENTORY_MAX_POSITIONS || p->member > GROUP_MAX_MEMBERS) return;
     if (p->member && !x->clients[p->member])
-        x->clients[p->member] = copy_name(v, kafka_text_cut(p->client, GROUP_MAX_NAME_BYTES));
+        x->clients[p->member] =
+            inventory_copy_name(v, kafka_text_cut(p->client, GROUP_MAX_NAME_BYTES));
     x->failed |= !GROW(v->positions);
     if (x->failed) return;
     v->positions.items[v->positions.n++] = (struct inventory_position){
@@ -201,8 +217,7 @@ static void add_position(void *user, const struct partition_lag *p) {
 }
 
 static void add_figure(struct group_figures *all, uint64_t id, const struct group_lag *g) {
-    struct group_figure figure = {
-        .id = id, .members = g->n_members, .lag = g->lag, .position = g->position};
+    struct group_figure figure = {.id = id, .members = g->n_members, .lag = g->lag};
     _Static_assert(sizeof figure.name == sizeof g->name, "room for a name");
     memcpy(figure.name, g->name, sizeof figure.name);
     all->n_groups++;
@@ -217,17 +232,20 @@ static void add_figure(struct group_figures *all, uint64_t id, const struct grou
 static void add_group(void *user, const struct group_lag *g) {
     struct scanning *x = user;
     struct inventory *v = x->v;
-    x->group.row = (struct inventory_row){.id = hash64(g->name, strlen(g->name)) >> 16 | 1,
-                                          .name = copy_name(v, slice_of_text(g->name)),
+    x->group.row = (struct inventory_row){.id = group_lag_id(g),
+                                          .name = inventory_copy_name(v, slice_of_text(g->name)),
                                           .lag = g->lag};
     x->group.state = group_state_name(g->state);
     x->group.protocol = g->is_consumer_group ? "consumer" : "classic";
     x->group.members = g->n_members;
     x->group.end_position = v->positions.n;
-    add_figure(x->figures, x->group.row.id, g);
+    x->group.position = g->position;
+    x->group.has_all_readings = x->group.first_reading + x->group.topics == v->readings.n;
+    add_figure(&v->group_figures, x->group.row.id, g);
     x->failed |= !GROW(v->groups);
     if (!x->failed) v->groups.items[v->groups.n++] = x->group;
-    x->group = (struct inventory_group){.first_position = v->positions.n};
+    x->group =
+        (struct inventory_group){.first_position = v->positions.n, .first_reading = v->readings.n};
     for (size_t i = 1; i <= min_u64(g->n_members, GROUP_MAX_MEMBERS); i++) x->clients[i] = NULL;
 }
 
@@ -247,12 +265,10 @@ static replog_status take_entry(void *user, struct slice key, struct slice value
     return status;
 }
 
-replog_status inventory_scan(struct inventory *v, struct store *store,
-                             struct group_figures *figures, replog_error *err) {
+replog_status inventory_scan(struct inventory *v, struct store *store, replog_error *err) {
     struct scanning x = {
         .v = v,
         .store = store,
-        .figures = figures,
         .walk = {
             .find_log = find_log, .on_partition = add_position, .on_group = add_group, .user = &x}};
     struct log_state log;
@@ -267,8 +283,9 @@ replog_status inventory_scan(struct inventory *v, struct store *store,
 
 /* ---- Rates, keys, timers and consumers */
 
+/* Returns thousandths for a second. */
 static uint64_t rate(uint64_t before, uint64_t now, uint64_t ms) {
-    return now > before && ms ? ((now - before) * 1000 + ms - 1) / ms : 0;
+    return now > before && ms ? (uint64_t)((double)(now - before) * 1e6 / (double)ms) : 0;
 }
 
 static replog_status search(struct inventory_log *log, bool lacks_lag, struct replica *replica,
@@ -292,7 +309,8 @@ replog_status inventory_probe(struct inventory *v, struct inventory_log *log,
                               replog_error *err) {
     const struct inventory_log *old = find(before, slice_of_text(log->key));
     if (old && old->row.id == log->row.id) {
-        uint64_t ms = v->measured_ms - before->measured_ms;
+        uint64_t ms =
+            v->is_current && before->is_current ? v->measured_ms - before->measured_ms : 0;
         log->amounts.records_per_s = rate(old->end_offset, log->end_offset, ms);
         log->amounts.bytes_per_s = rate(old->end_bytes, log->end_bytes, ms);
         if (old->consumer_lag && old->consumer_seq == log->consumer_seq)
@@ -300,6 +318,7 @@ replog_status inventory_probe(struct inventory *v, struct inventory_log *log,
     }
     if (log->may_have_keys) {
         log->amounts.key_bytes = replica_key_bytes(replica, log->row.id);
+        log->amounts.bytes += log->amounts.key_bytes;
         v->cost += ESTIMATE_COST;
     }
     bool lacks_lag = log->consumer_seq && !log->consumer_lag;
@@ -329,11 +348,13 @@ static struct inventory_queue queue_of(struct inventory *v, const struct consume
         .row = {.id = c->id,
                 .name = has_name ? copy_text(v, slice_of_text(c->name)) : NULL,
                 .lag = c->jobs.waiting + c->jobs.open,
-                .urgency = 2u * c->is_at_limit + (c->jobs.parked > 0)},
+                .urgency = 4u * c->is_at_limit + 2u * (c->jobs.parked > 0) + (c->n_failing > 0)},
         .log = log ? log->row.name : NULL,
         .log_id = c->log_id,
         .topic_id = log ? v->topics.items[log->topic].row.id : c->log_id,
         .jobs = c->jobs,
+        .failing = c->n_failing,
+        .unchecked = c->n_unchecked,
         .dead_letters = c->n_dead_letters,
         .lease_ms = c->sharing.lease_ms,
         .attempts = c->sharing.attempts,
@@ -354,7 +375,7 @@ static bool add_txns(struct inventory *v, struct replica *replica) {
                 topic = v->topics.items[v->logs.items[k].topic].row;
         if (!GROW(v->txns)) return false;
         v->txns.items[v->txns.n++] = (struct inventory_txn){
-            {f->txn, copy_name(v, slice_of_text(f->name)), .lag = f->held_records},
+            {f->txn, inventory_copy_name(v, slice_of_text(f->name)), .lag = f->held_records},
             topic.name,
             topic.id,
             f->n_logs,

@@ -16,6 +16,7 @@ struct listing_query {
 enum listing_kind {
     LISTING_NUMBER, /* a uint64_t; UINT64_MAX is left out */
     LISTING_SUM,    /* likewise, and `total` has its sum */
+    LISTING_RATE,   /* likewise, in thousandths. It is rounded when it is written */
     LISTING_MAX,    /* likewise, with its maximum */
     LISTING_FLAG,   /* a bool */
     LISTING_TEXT,   /* a const char *; NULL is left out */
@@ -37,12 +38,13 @@ struct listing {
 
 /* Returns `otherwise` unless the text, which may be NULL, is a number. */
 uint64_t listing_number(const char *text, uint64_t otherwise);
-/* Returns the row with that id, or NULL. */
-const void *listing_find(const struct listing *l, uint64_t id);
+/* Returns the row with that id, or else with that name, or NULL. */
+const void *listing_find(const struct listing *l, const char *text);
 /* Appends the members of a row, without braces. */
 void listing_put_row(struct buffer *out, const struct listing *l, const void *row);
 /* Appends the list as a member, according to these parameters:
- *   search     a part of a name in any case, or an id
+ *   search     a part of a name in any case, an id, or # and a partition.
+ *              Exact matches come first, unless NAME.sort is given
  *   NAME.sort  a field, by default `lag`. Texts and plain numbers ascend, and amounts descend
  *   NAME.from  the number of rows to skip; beyond the end, the last rows are returned
  *   limit      the number of rows */

@@ -10,7 +10,8 @@ enum {
     SLICE_MS = 5, /* of probes; then other reads get the worker */
     PAUSE_MS = 1000,
     COST_PER_MS = 8, /* a costly inventory lengthens the pause */
-    MAX_PAUSE_MS = 60000
+    MAX_PAUSE_MS = 60000,
+    LATE_MS = 2000 /* after a longer delay, the member may have stood still */
 };
 
 struct inventory_meter {
@@ -19,25 +20,36 @@ struct inventory_meter {
     struct group_board board;
     struct inventory *fresh; /* NULL: the task pauses */
     size_t n_probed;
+    uint64_t due_ms;      /* the end of the last pause */
+    uint64_t reached_seq; /* the commit seq when the log had caught up; 0: it has not */
 
     struct mutex lock; /* only the task changes the document, and reads it without the lock */
     struct inventory_document document;
 };
 
+/* Returns false while the store receives old records, whose rate is not that of the appends. */
+static bool is_current(struct inventory_meter *m) {
+    struct replica_view view;
+    replica_view(m->s->replica, &view);
+    if (!view.is_current || replica_lacks(m->s->replica, NEED_LOG) != AILMENT_NONE ||
+        clock_mono_ms() > m->due_ms + LATE_MS)
+        m->reached_seq = 0;
+    else if (!m->reached_seq)
+        m->reached_seq = view.commit_seq;
+    return m->reached_seq && view.applied_seq >= m->reached_seq;
+}
+
 static replog_status begin(struct inventory_meter *m, replog_error *err) {
-    struct group_figures figures = {0};
     struct store *store;
     m->n_probed = 0;
+    m->fresh->is_current = is_current(m);
     replog_status status = replica_find_store(m->s->replica, &store, err);
-    if (!status) status = inventory_scan(m->fresh, store, &figures, err);
-    mutex_lock(&m->board.lock);
-    if (!status) m->board.figures = figures;
-    mutex_unlock(&m->board.lock);
-    return status;
+    return status ? status : inventory_scan(m->fresh, store, err);
 }
 
 /* After an error, the old inventory stays, and the page shows its age. */
 static void end(struct inventory_meter *m, replog_status status, replog_error *err) {
+    if (!status) status = inventory_add_callers(m->fresh, m->s, err);
     if (!status) status = inventory_finish(m->fresh, m->s->replica, err);
     if (status == REPLOG_DATA_LOSS) replica_report_store_damage(m->s->replica, err);
     if (status) {
@@ -48,6 +60,9 @@ static void end(struct inventory_meter *m, replog_status status, replog_error *e
         mutex_lock(&m->lock);
         inventory_document_renew(&m->document, m->fresh);
         mutex_unlock(&m->lock);
+        mutex_lock(&m->board.lock);
+        m->board.figures = m->fresh->group_figures;
+        mutex_unlock(&m->board.lock);
     }
     m->fresh = NULL;
 }
@@ -69,6 +84,7 @@ static uint64_t work(struct inventory_meter *m) {
     }
     uint64_t pause_ms = min_u64(PAUSE_MS + v->cost / COST_PER_MS, MAX_PAUSE_MS);
     end(m, status, &err);
+    m->due_ms = clock_mono_ms() + pause_ms;
     return pause_ms;
 }
 
@@ -83,6 +99,7 @@ replog_status inventory_meter_start(struct server *s, replog_error *err) {
     if (!m) return error_no_memory(err, "the status page");
     m->task.run = run;
     m->s = s;
+    m->due_ms = clock_mono_ms();
     mutex_init(&m->lock);
     mutex_init(&m->board.lock);
     s->inventory = m;
@@ -96,4 +113,13 @@ void inventory_meter_put(struct inventory_meter *m, const struct listing_query *
     mutex_lock(&m->lock);
     inventory_document_put(&m->document, query, out);
     mutex_unlock(&m->lock);
+}
+
+void inventory_meter_render(struct inventory_meter *m,
+                            void (*render)(const struct inventory *v, struct buffer *out),
+                            struct buffer *out) {
+    static const struct inventory empty;
+    if (m) mutex_lock(&m->lock);
+    render(m && m->document.inventory ? m->document.inventory : &empty, out);
+    if (m) mutex_unlock(&m->lock);
 }

@@ -68,6 +68,8 @@ const ROUTINE = {
   became_follower: "follows member {leader}",
   cluster_bootstrapped: "took part in creating the cluster",
   feature_level_raised: "enabled feature level {feature_level}",
+  kafka_port_closed: "closed its Kafka port",
+  kafka_port_opened: "opened its Kafka port",
   log_opened: "opened its log",
   log_trimmed: "dropped the records before seq {first_seq}",
   lost_leader: "has no leader",
@@ -88,7 +90,7 @@ function roleChange({ role, leader }) {
 }
 
 // Adds `sentence` and `isNotable` to an event. Those without a template appear under their name.
-function describe(event, members) {
+function describe(event, { members, events }) {
   const fields = { consumer: "(name hidden)", ...parseFields(event.fields) };
   const name = event.event === "role_changed" ? roleChange(fields) : event.event;
   const words = (NOTABLE[name] ?? ROUTINE[name])?.replace(/{(\w+)}/g, (_, f) => fields[f] ?? "?");
@@ -96,7 +98,9 @@ function describe(event, members) {
     : `${capitalized(name.replaceAll("_", " "))} on member ${event.member}`;
   // Every start has connection errors. They matter only while the peer is absent.
   const isPeerAway = members.some((m) => String(m.id) === fields.peer && !m.online);
-  const isProblem = event.level in LEVELS && (isPeerAway || !(name in ROUTINE));
+  const isStillClosed = name === "kafka_port_closed" && event === events.find((other) =>
+    other.member === event.member && /^kafka_port_(closed|opened)$/.test(other.event));
+  const isProblem = event.level in LEVELS && (isPeerAway || isStillClosed || !(name in ROUTINE));
   return { ...event, sentence, isNotable: name in NOTABLE || isProblem };
 }
 
@@ -112,7 +116,7 @@ function row(event, nowMs) {
 }
 
 export function showEvents(status, showsAll) {
-  let events = status.events.map((event) => describe(event, status.members));
+  let events = status.events.map((event) => describe(event, status));
   if (!showsAll) events = events.filter((event) => event.isNotable).slice(0, MAX_NOTABLE);
   update(byId("events"), events.map((event) => row(event, status.time_ms)),
     !events.length && el("p", { class: "muted" }, "Nothing notable has happened recently."));

@@ -23,4 +23,14 @@ export const duration = known((ms) => {
   return `${Math.max(0, Math.floor(ms / unitMs))} ${name}`;
 });
 
+// Settings are never rounded: these use the largest unit that divides the value.
+const exact = (units) => known((value) => {
+  const [size, name] = units.find(([unit]) => value >= unit && value % unit === 0) ?? units.at(-1);
+  return `${count(value / size)} ${value === size ? name.replace("days", "day") : name}`;
+});
+export const exactDuration =
+  exact([[86400e3, "days"], [3600e3, "h"], [60e3, "min"], [1000, "s"], [1, "ms"]]);
+export const exactBytes =
+  exact([[2 ** 40, "TiB"], [2 ** 30, "GiB"], [2 ** 20, "MiB"], [1024, "KiB"], [1, "B"]]);
+
 export const capitalized = (text) => text.charAt(0).toUpperCase() + text.slice(1);

@@ -1,9 +1,9 @@
 // The extent of the log, who holds back its truncation, and the lags of its consumers.
 import { byId, el, facts, prose, update } from "./dom.js";
-import { bytes, count, duration } from "./format.js";
+import { bytes, count, duration, exactBytes, exactDuration } from "./format.js";
 
 function retention({ retain_bytes: size, retain_ms: age, retain_beyond: rule }) {
-  const limits = [size && bytes(size), age && duration(age)].filter(Boolean);
+  const limits = [size && exactBytes(size), age && exactDuration(age)].filter(Boolean);
   return limits.join(rule === "both" ? " and " : " or ") || "until you truncate";
 }
 
@@ -16,12 +16,18 @@ function holder(h) {
     el("p", { class: "muted" }, `Holds the log from seq ${count(h.checkpoint_seq + 1)}${size}`));
 }
 
-function truncation(status) {
-  if (status.held_by.length) {
-    return [el("h3", {}, "Truncation is held back"), el("ul", {}, status.held_by.map(holder))];
-  }
+// held_by has only those that delay a drop which is due. An absent member delays the next one, too.
+function holders({ held_by: present, members, leader, commit_seq: commitSeq, safe_seq: safeSeq }) {
+  const absent = members.filter((m) => leader && !m.online && m.state !== "released" && safeSeq < commitSeq
+    && !present.some((h) => h.id === m.id && !h.reader));
+  return [...present, ...absent.map(({ id }) => (
+    { id, checkpoint_seq: safeSeq, reason: "is away, and needs these records when it returns" }))];
+}
+
+function truncation(all, hasLeader) {
+  if (all.length) return [el("h3", {}, "Truncation is held back"), el("ul", {}, all.map(holder))];
   return el("p", { class: "muted" },
-    status.leader ? "Nothing holds back truncation of the default log." : "Truncation needs a leader.");
+    hasLeader ? "Nothing holds back truncation of the default log." : "Truncation needs a leader.");
 }
 
 const SHOWN_CONSUMERS = 8;
@@ -49,6 +55,9 @@ function archive({ archive: a, time_ms: nowMs }) {
 export function showLog(status) {
   const source = status.members.find((m) => m.id === (status.leader || status.answered_by));
   const isShared = status.named_logs?.count || status.carried_bytes;
+  const all = holders(status);
+  update(byId("held"), all.filter((h) => h.id && !h.reader).map((h) => el("p", { class: "warning" },
+    `Member ${h.id} holds back truncation and retention: it ${h.reason}.`)));
   update(byId("log"),
     facts(
       [isShared ? "Size of the WAL" : "Size", bytes(source?.log_bytes)],
@@ -59,7 +68,7 @@ export function showLog(status) {
       ["Truncation requested up to", status.drop_upto && count(status.drop_upto)],
       ["Retention", retention(status)],
       ["Election term", count(status.term)]),
-    el("div", { class: "truncation" }, truncation(status)),
+    el("div", { class: "truncation" }, truncation(all, status.leader)),
     archive(status),
     consumers(status));
 }

@@ -1,6 +1,6 @@
 // The topics and the other named logs, and the partitions of one.
 import { el } from "./dom.js";
-import { bytes, count, duration } from "./format.js";
+import { bytes, count, duration, exactBytes, exactDuration } from "./format.js";
 import { linkTo } from "./place.js";
 import { LAG, badge } from "./table.js";
 
@@ -30,7 +30,8 @@ const records = (t) =>
 /** @param {Row} t */
 function retention({ policy, retain_bytes: size, retain_ms: age, partitions }) {
   if (policy === "compact") return "the last record of each key";
-  return [age && duration(age), size && `${bytes(size)}${partitions > 1 ? " per partition" : ""}`]
+  const each = partitions > 1 ? " per partition" : "";
+  return [age && exactDuration(age), size && `${exactBytes(size)}${each}`]
     .filter(Boolean).join(" or ") || "unlimited";
 }
 
@@ -54,7 +55,7 @@ export const TOPICS = {
     LAG],
   totalNote: timerLine,
   note: "Lag counts the records from the position of the slowest group or consumer on."
-    + " Keys and their values take disk space in addition to the size.",
+    + " The size includes the keys and their values.",
 };
 
 /** @type {import("./table.js").Table} */
@@ -82,7 +83,7 @@ export const TOPIC = {
   facts: (t) => [
     ["Records", records(t)],
     ["Size", bytes(t.bytes)],
-    ["Keys and values", t.key_bytes && `~${bytes(t.key_bytes)}`],
+    ["Of that, keys and values", t.key_bytes && `~${bytes(t.key_bytes)}`],
     ["Appended per second", `${count(t.records_per_s)} records, ${bytes(t.bytes_per_s)}`],
     ["Retention", retention(t)],
     ["Timers", timerLine(t)],

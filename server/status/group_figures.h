@@ -1,4 +1,4 @@
-/* group_figures.h: the groups of Kafka's clients, for the page and the metrics. server/inventory
+/* group_figures.h: the groups of Kafka's clients, for /status.json. server/inventory
  * measures them. Thread-safe. */
 #ifndef SERVER_STATUS_GROUP_FIGURES_H
 #define SERVER_STATUS_GROUP_FIGURES_H
@@ -11,7 +11,6 @@ struct group_figure {
     uint64_t id;    /* a hash of its name */
     char name[256]; /* any bytes */
     uint64_t members, lag;
-    uint64_t position; /* the sum of its committed offsets */
 };
 struct group_figures {
     uint64_t n_groups, members, lag;               /* of all groups */

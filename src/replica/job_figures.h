@@ -12,6 +12,8 @@ struct consumer_figures {
     replog_job_counts jobs;
     replog_sharing sharing;
     uint64_t n_dead_letters;
+    /* The open jobs that have failed before, and those that were too many to be checked. */
+    uint64_t n_failing, n_unchecked;
     /* It opens no further jobs, because too many are open or parked. The limit of leased jobs does
      * not count here: the store does not have their number. */
     bool is_at_limit;

@@ -19,7 +19,7 @@ from documents import text_of
 from harness import SLOW, Failure, check, checkpoint_of, equal, needs, spawn, wait
 from jobs import Jobs
 from kafka_clusters import add_port, connect
-from kafka_groups import Group
+from kafka_groups import Group, assignment
 from kafka_transactions import Producer
 from kafka_wire import batch, numbered
 from named_logs import SMALL_WAL, Logs
@@ -235,17 +235,21 @@ def lose_the_archive(t, c, alerts):
     yield from alerts.fires("ReplogArchiveLags")
 
 
-def stall_a_kafka_group(t, c, alerts):
+def open_kafka_port(t, c, alerts):
     c[1].kill()
     add_port(c[1]).start()
     c.ready()
     context = Certificates(t, f"keys-{alerts.cluster}").client_context("client")
     context.set_alpn_protocols([])
-    k = connect(c, context).create("orders")
+    return connect(c, context)
+
+
+def stall_a_kafka_group(t, c, alerts):
+    k = open_kafka_port(t, c, alerts).create("orders")
     k.write("orders", numbered(2))
     equal(Group(k, "readers").commit("orders", {0: 1}), [0], "the commit")
     Producer(k).init().write("orders", "undecided")
-    yield from alerts.fires("ReplogKafkaGroupStalled", group="readers")
+    yield from alerts.fires("ReplogKafkaGroupStalled", group="readers", topic="orders")
     yield from repeating(lambda: k.produce("orders", batch(numbered(1)), acks=2),
                          alerts.fires("ReplogKafkaRequestsFail", api="Produce"))
     k.create("wide", 2)
@@ -254,12 +258,22 @@ def stall_a_kafka_group(t, c, alerts):
     yield from alerts.fires("ReplogTransactionOpen")
 
 
+def exceed_the_series_of_groups(t, c, alerts):
+    k, topics = open_kafka_port(t, c, alerts), [f"t{i}" for i in range(101)]
+    for topic in topics:
+        k.create(topic)
+    yield "the topics"
+    for i in range(100):
+        Group(k, f"g{i}").enter(assignment(**dict.fromkeys(topics, [0])))
+    yield from alerts.fires("ReplogKafkaGroupsOmitted")
+
+
 # With the number of members.
 SCENARIOS = {lose_a_member: 3, lose_the_majority: 2, slow_down_a_disk: 3, fill_a_disk: 1,
              damage_the_log: 1, crash_repeatedly: 1, shorten_a_certificate: 1, stop_a_store: 1,
              stop_a_consumer_of_a_named_log: 1, park_a_job: 1, lose_the_archive: 1, delay_timers: 1,
              stall_a_kafka_group: 1, move_a_clock: 1, lose_records: 1, postpone_the_scrub: 1,
-             add_a_user_without_tls: 1}
+             add_a_user_without_tls: 1, exceed_the_series_of_groups: 1}
 
 
 def new_cluster(t, keys, name, size):

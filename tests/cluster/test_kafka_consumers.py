@@ -129,7 +129,7 @@ def test_tools_and_figures_know_the_members(t):
     x, y, z = (Consumer(k, group, name, "a") for group, name in zip(("g", "gg", "gg"), "xyz"))
     equal([x.join(), y.join(), z.join(), x.commit("a", 0, 4), *Group(k, "f").commit("a", {0: 9})],
           [0] * 5, "the preparations")
-    equal([[*g.values()] for g in c.cli("group", "list").ok().json],
+    equal([[*g.values()][:4] for g in c.cli("group", "list").ok().json],
           [["f", "Empty", 0, 1], ["g", "Stable", 1, 6], ["gg", "Reconciling", 2, 10]], "the list")
     equal([line.get("member", line.get("lag")) for line in c.cli("group", "show", "g").ok().json],
           ["x", 6, 0], "one group")

@@ -136,7 +136,9 @@ def test_operators_see_groups_and_their_names_stay_text(t):
     k.client, raw = HOSTILE, HOSTILE.encode(errors=wire.ANY_BYTES)
     g, encoded = Group(k, HOSTILE).enter(), base64.b64encode(raw).decode()
     equal(g.commit("a", {0: 4}) + Group(k, "plain").commit("a", {0: 9}), [0, 0], "the commits")
-    equal(c.cli("group", "list").ok().json,
+    groups = c.cli("group", "list").ok().json
+    ids = [group.pop("id") for group in groups]
+    equal(groups,
           [{"name_b64": encoded, "state": "Stable", "members": 1, "lag": 6},
            {"name": "plain", "state": "Empty", "members": 0, "lag": 1}], "the list")
     equal(c.cli("group", "show", HOSTILE).ok().json,
@@ -155,17 +157,18 @@ def test_operators_see_groups_and_their_names_stay_text(t):
 
     def metrics():
         return {re.sub(r'replog_kafka_|group_id="\d+",?', "", name): value
-                for name, value in scrape(c[1]).items() if "kafka_group" in name}
+                for name, value in scrape(c[1]).items() if re.search("kafka_group(?!_topic)", name)}
 
     found, label = wait(figures, 20, "the figures"), r'{group="\"\\???[2J<img src=x>?"}'
     equal((found["count"], found["members"], [(f["name"][:-1], f["lag"]) for f in found["groups"]]),
           (2, 1, [(HOSTILE[:-1], 6), ("plai", 1)]), "the groups in status.json")
-    equal(metrics(), {"groups": 2, "groups_members": 1, "groups_lag_records": 7, **{
+    totals = {"groups": 2, "groups_members": 1, "groups_lag_records": 7, "groups_omitted": 0}
+    equal(metrics(), {**totals, **{
         f"group_{name}{labels}": value
         for labels, values in ((label, (1, 6, 4)), ('{group="plain"}', (0, 1, 9)))
         for name, value in zip(("members", "lag_records", "position"), values)}}, "the metrics")
     c.stop()
     del c[1].extra[:2]
     c.start()
-    wait(figures, 20, "the figures without names")
+    equal([f["id"] for f in wait(figures, 20, "the figures without names")["groups"]], ids, "ids")
     sound(b"plain" not in fetch(c[1], "/status.json") + fetch(c[1], "/metrics"), "names are hidden")

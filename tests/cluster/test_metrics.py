@@ -7,9 +7,11 @@ import time
 
 from certificates import Certificates
 from documents import ROOT, text_of
-from harness import check, equal, wait
-from http_port import fetch, scrape
-from kafka_clusters import kafka_cluster
+from harness import becomes, check, equal, wait
+from http_port import fetch, inventory, scrape
+from kafka_clusters import connect, kafka_cluster
+from kafka_groups import HOSTILE, Group, assignment
+from kafka_wire import batch, numbered
 from prometheus import alert_rules, load, program
 from stock_grpc import Stub, tls_channel
 
@@ -99,6 +101,62 @@ def test_series_stay_unique_while_a_member_is_replaced(t):
     c.cli("truncate", "--upto", c.append("k", "v", at=leader)["last_seq"], at=leader, call_ms=500)
     wait(lambda: f'replog_truncation_held_by{{peer="{lost.id}"}}' in scrape(leader), 10, "a hold")
     equal([m["id"] for m in c.members(at=leader)["members"]].count(lost.id), 2, "directories")
+
+
+def series_of(node, name, label):
+    """Returns the values of a metric, by the groups of the pattern `label`."""
+    return {re.search(label, series).groups(): value for series, value in scrape(node).items()
+            if series.startswith(f"replog_{name}{{")}
+
+
+def test_idle_groups_hide_no_group_with_members(t):
+    c = kafka_cluster(t, 1, ["--http-log-names", "on"], http=True)
+    k = connect(c).create("clicks").create("payments", 2)
+    k.write("clicks", numbered(100))
+    k.write("payments", numbered(10, partitions=2)[::2])
+    for i in range(40):
+        equal(Group(k, f"nightly-{i}").commit("clicks", {0: i}), [0], "a commit")
+        live = Group(k, f"live-{i}").enter(assignment(clicks=[0], payments=[0, 1]))
+        equal(live.commit("clicks", {0: 100}) + live.commit("payments", {0: 2}), [0, 0], "commits")
+    label = r'group="(.*?)".*topic="(.*?)"'
+    becomes(lambda: series_of(c[1], "kafka_group_topic_lag_records", label),
+            {**{(f"nightly-{i}", "clicks"): 100 - i for i in range(32)},
+             **{(f"live-{i}", topic): lag for i in range(40)
+                for topic, lag in (("clicks", 0), ("payments", 3))}}, 20, "the lags")
+    positions = series_of(c[1], "kafka_group_topic_position", label)
+    equal((positions["live-7", "clicks"], positions["live-7", "payments"]), (100, 2), "positions")
+
+
+def test_the_busiest_callers_have_series_whatever_their_names(t):
+    c = kafka_cluster(t, 1, ["--http-log-names", "on"], http=True)
+    k = connect(c).create("a")
+    labels = {HOSTILE: "%22%5C%0A%09%1B[2J<img src=x>%FF", "\udcfe": "%FE", "%FE": "%25FE", "é": "é"}
+    for k.client in labels:
+        k.produce("a", batch(numbered(10, size=1000)))
+    k.read("a")
+    for k.client in (f"idle-{i}" for i in range(250)):
+        k.topics()
+    sizes, requests = (series_of(c[1], f"caller_{name}_total", r'client="(.*)",kind="(\w+)"')
+                       for name in ("bytes", "requests"))
+    for label in labels.values():
+        check(10000 < sizes[label, "produce"] < 11000, f"the bytes of {label}: {sizes}")
+        equal(requests[label, "produce"], 1, f"the requests of {label}")
+    check(sizes["é", "consume"] > 40000, "the consumed bytes")
+    equal((len(sizes), scrape(c[1])["replog_callers"] > 254), (400, True), "the bound")
+    t.run(program("promtool"), "check", "metrics", stdin=fetch(c[1], "/metrics")).ok()
+
+
+def test_callers_have_only_numbers_while_names_are_hidden(t):
+    c = kafka_cluster(t, 1, http=True)
+    k = connect(c).create("a")
+    k.client = "secret"
+    k.write("a", numbered(10, size=1000))
+    sizes = series_of(c[1], "caller_bytes_total", r'\{caller_id="(\d+)",kind="(\w+)"\}')
+    number = int(max(sizes, key=sizes.get)[0])
+    becomes(lambda: [row["id"] for row in inventory(c[1]).get("callers", {}).get("rows", [])
+                     if row["produce_per_s"]][:1], [number], 10, "the busiest caller on the page")
+    check(b"secret" not in fetch(c[1], "/metrics") + fetch(c[1], "/inventory.json"), "the name")
+    equal(inventory(c[1], search="secret")["callers"]["matches"], 0, "the matches of the name")
 
 
 def test_each_alert_has_unit_tests_and_a_runbook(t):

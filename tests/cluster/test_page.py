@@ -54,7 +54,7 @@ def check_keyboard_and_mouse(page, c):
     equal(page.script("return [document.activeElement.ariaLabel, String(getSelection())]"),
           ["Details of member 1", c[1].address], "focus and selection after an update")
     check("follows member" not in page.text("#events"), "routine events are hidden")
-    page.press(ENTER, TAB, TAB, TAB, RIGHT, TAB, RIGHT)
+    page.press(ENTER, TAB, TAB, TAB, RIGHT, *[TAB] * 6, RIGHT)  # passes the titles of the callers
     page.shows("#span label:has(:checked)", "15 min")
     page.shows("#events", "follows member")
 
@@ -102,8 +102,10 @@ def test_healthy_then_member_away_then_no_leader_then_no_answer(t):
             first.kill()
             icons.add(reaches(page, "member_away", "2 of 3"))
             page.shows(card(first), "Away")
+            page.shows("#log ul", f"Member {first.id} is away")
             c.cli("truncate", "--upto", str(c.append("k", "v")["last_seq"])).ok()
-            page.shows("#log ul", f"Member {first.id}")
+            page.shows("#log", "Truncation requested up to")
+            equal(page.text("#log ul").count(f"Member {first.id}"), 1, "its lines")
             page.check_layout("member-away")
 
         second.kill()
@@ -217,6 +219,17 @@ def test_hostile_text_and_counter_resets_through_a_reverse_proxy(t):
         equal(page.script("try { document.body.innerHTML = '<p>' } catch (e) { return e.name }"),
               "TypeError", "the policy rejects markup")
         check(all("TrustedHTML" in line for line in page.console()), "no other errors")
+
+
+def test_a_closed_kafka_port_is_notable_only_until_it_opens(t):
+    node = t.cluster(1, http=True)[1]
+    status = json.loads(health(node, "/status.json")[1])
+    closed = {**status["events"][0], "event": "kafka_port_closed", "level": "warn", "fields": ""}
+    status["events"] = [closed]
+    with reverse_proxy(node, status) as address, browser(t, address) as page:
+        page.shows("#events", "closed its Kafka port")
+        status["events"] = [{**closed, "event": "kafka_port_opened", "level": "info"}, closed]
+        page.shows("#events", "Nothing notable")
 
 
 def test_groups_show_with_their_lag_and_their_names_stay_text(t):

@@ -160,3 +160,33 @@ def test_search_details_and_links_in_a_browser(t):
         page.click("#jobs .name")
         page.shows('#facts [data-key="Waiting"]', "3")
         page.check_layout("queue")
+
+
+def test_exact_matches_come_first_and_names_work_as_links(t):
+    c, k, _ = shop(t)
+    for i in range(30):
+        k.create(f"orders.{i}").write(f"orders.{i}", numbered(50))
+        equal(Group(k, "Équipe").commit(f"orders.{i}", {0: 0}), [0], "a commit")
+    await_lists(c[1], 33, 3, 1)
+    equal(column(inventory(c[1], search="Orders", limit=1)["topics"], "name"), [("orders",)],
+          "the first match")
+    equal(column(inventory(c[1], search="équi")["groups"], "name"), [("Équipe",)], "any case")
+    group = details(c[1], "group", "billing")["item"]["id"]
+    equal(column(inventory(c[1], group=group, search="#0")["offsets"], "partition"), [(0,)], "#0")
+    with browser(t, f"http://127.0.0.1:{c[1].http_port}/#topic=orders") as page:
+        page.shows("#title", "orders 12 partitions")
+        page.script("location.hash = '#topic=absent'")
+        page.shows("#remark", "No topic has this name")
+        page.press("/", "orders" + ENTER)
+        page.shows("#title", "orders 12 partitions")
+        page.click("#back")
+        page.shows("#members", "Online")
+        page.press("/", "billing" + ENTER)
+        page.shows("#title", "billing")
+        c[1].kill()
+        page.shows("#health", "No answer")
+        page.click("#back")
+        page.shows("#logs tfoot", "All 33")
+        c[1].start()
+        page.shows("#health", "1 of 1")
+        page.console()  # has the failed requests

@@ -67,9 +67,9 @@ class Group:
     def sync(self, assignments=()):
         return self.send_sync(assignments).synced()
 
-    def enter(self):
+    def enter(self, assigned=b"all"):
         """Becomes the only member of a stable group."""
-        equal((self.join()[0], self.sync({self.id: b"all"})), (0, (0, b"all")), "joining")
+        equal((self.join()[0], self.sync({self.id: assigned})), (0, (0, assigned)), "joining")
         return self
 
     def heartbeat(self):

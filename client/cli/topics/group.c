@@ -53,6 +53,7 @@ const char help_group[] =
     "  name, state   the state is Empty, Stable, PreparingRebalance or CompletingRebalance;\n"
     "                with group.protocol=consumer, the last two are Assigning and Reconciling\n"
     "  members, lag  the number of its members, and its lag\n"
+    "  id            its number on the status page and in the metrics\n"
     "\n"
     "describe prints one object.\n"
     "  name, state, lag        as for list\n"

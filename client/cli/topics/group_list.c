@@ -23,6 +23,7 @@ static void print_group(void *user, const struct group_lag *g) {
     rows_bytes(l->rows, "state", slice_of_text(group_state_name(g->state)));
     rows_number(l->rows, "members", (int64_t)g->n_members);
     rows_number(l->rows, "lag", (int64_t)g->lag);
+    if (l->rows->is_json) rows_number(l->rows, "id", (int64_t)group_lag_id(g));
     rows_end(l->rows);
 }
 

@@ -4,6 +4,7 @@
 
 #include "base/array.h"
 #include "base/error.h"
+#include "base/hash.h"
 #include "record/topic_names.h"
 
 struct lag_members {
@@ -25,6 +26,10 @@ void lag_walk_free(struct lag_walk *w) {
     forget_group(w);
     while (w->n_early > 0) buffer_free(&w->early[--w->n_early].assignments);
     free(w->early);
+}
+
+uint64_t group_lag_id(const struct group_lag *group) {
+    return hash64(group->name, strlen(group->name)) >> 16 | 1;
 }
 
 uint64_t lag_of(const struct lag_log *log, int64_t offset, bool is_assigned) {

@@ -29,6 +29,8 @@ struct group_lag {
     uint64_t n_members, lag;
     uint64_t position; /* the sum of its committed offsets */
 };
+/* Returns the number that stands for the group where its name is hidden. */
+uint64_t group_lag_id(const struct group_lag *group);
 
 /* Set the first four fields, and leave the rest zero. */
 struct lag_walk {
