@@ -259,13 +259,16 @@ def stall_a_kafka_group(t, c, alerts):
 
 
 def exceed_the_series_of_groups(t, c, alerts):
-    k, topics = open_kafka_port(t, c, alerts), [f"t{i}" for i in range(101)]
-    for topic in topics:
+    k, topics = open_kafka_port(t, c, alerts), [f"t{i}" for i in range(1001)]
+    for i, topic in enumerate(topics):
         k.create(topic)
-    yield "the topics"
-    for i in range(100):
+        if i % 200 == 0:
+            yield "the topics"
+    for i in range(10):
         Group(k, f"g{i}").enter(assignment(**dict.fromkeys(topics, [0])))
+        yield "the groups"
     yield from alerts.fires("ReplogKafkaGroupsOmitted")
+    c[1].kill()  # its many series would slow Prometheus down
 
 
 # With the number of members.
