@@ -116,7 +116,7 @@ def test_a_follower_shows_the_jobs_that_matter_and_totals_of_all(t: Test) -> Non
           [("q", "full", (75, MAX_JOBS - 1, 1), True), (None, "parks", (3, 1, 1), False),
            ("slow", "unused", (1, 0, 0), False)], "the first consumers")
     equal((shown["count"], len(shown["consumers"]), sum("consumer_id=" in s for s in values)),
-          (43, 32, 43 * 7), "consumers and series")
+          (43, 32, 43 * 8), "consumers and series")
     equal([values[f"replog_{name}"] for name in ("shared_consumers", "jobs_waiting", "jobs_open",
                                                  "jobs_parked")], [43, 79, MAX_JOBS, 2], "metrics")
     consumer_id = shown["consumers"][0]["id"]
@@ -124,7 +124,7 @@ def test_a_follower_shows_the_jobs_that_matter_and_totals_of_all(t: Test) -> Non
     equal([values[f"replog_consumer_jobs_{name}{{{labels}}}"]
            for name in ("waiting", "open", "parked", "at_limit", "paused")],
           [75, MAX_JOBS - 1, 1, 1, 1], "its series")
-    equal([v for s, v in values.items() if 'log="idle",consumer=' in s], [0] * 40 * 7, "idle ones")
+    equal([v for s, v in values.items() if 'log="idle",consumer=' in s], [0] * 40 * 8, "idle ones")
 
     ages = ["replog_jobs_oldest_seconds", f"replog_consumer_jobs_oldest_seconds{{{labels}}}"]
     wait(lambda: all(scrape(follower)[age] > values[age] + 0.2 for age in ages), 10,
