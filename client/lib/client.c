@@ -166,7 +166,7 @@ replog_status replog_client_open(const char *endpoints, const replog_client_opti
     for (int i = 0; i < 2; i++) {
         struct client_lane *lane = &c->lanes[i];
         lane->client = c;
-        lane->unary = i == 1;
+        lane->is_timed = i == 1;
         lane->on_message_locked = client_stream_message_locked;
         lane->acked_below = lane->next_number = 1;
         lane->open_ms = CLIENT_OPEN_MS;

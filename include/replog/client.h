@@ -62,7 +62,8 @@
  * the client if the call has none (0). Until the deadline, the client tries to find a member that
  * can process the call, and pauses for 20 to 500 ms between attempts. If neither has a timeout_ms,
  * the default one of an append or a flush starts again whenever an earlier append is answered. So a
- * long queue does not fail while the cluster slows its writers down.
+ * long queue does not fail while the cluster slows its writers down. While a quota holds
+ * appends, all timeouts of appends, producers and flushes start again.
  *
  * Failed appends: "unknown" means that the records may or may not be in the log.
  *

@@ -109,7 +109,8 @@ replog_status replog_reader_open(replog_client *client, const replog_read_option
  * is returned once and in order, even if the reader changes to another member. Only a seek of its
  * consumer makes it begin again. The reader stays usable after these errors:
  *
- *     DEADLINE_EXCEEDED   no new record within timeout_ms (0: the client's)
+ *     DEADLINE_EXCEEDED   no new record within timeout_ms (0: the client's, which starts again
+ *                         with each reply unless the reader follows the log)
  *     UNAVAILABLE         no member could be reached in time, or the cluster has no leader
  *
  * They have REPLOG_CAUSE_TOO_MANY_READERS while members refuse the reader (max_readers).

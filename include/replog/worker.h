@@ -56,7 +56,7 @@ replog_status replog_worker_open(replog_client *client, const char *consumer,
  * reply may take longer, by up to the timeout of the client: giving it up would lose a lease. If
  * the client's options have no timeout, a reply gets another 37 s, for large jobs on slow links.
  *
- *     NOT_FOUND            no job is available; only without `wait`
+ *     NOT_FOUND            no job is available; only without `wait`, which waits for a quota
  *     DEADLINE_EXCEEDED    no job arrived in time; only with `wait`
  *     UNAVAILABLE          no leader replied in time, or its disk is full
  *     CANCELLED            the worker was stopped, or its client was closed

@@ -40,12 +40,22 @@ static void encode_reply(const struct unary *u, struct buffer *out) {
     work_encode_end(out, r->lease_ms, wal_identity(replica_log(u->s->replica)).cluster_id);
 }
 
-static void answered(struct replica_request *request, const struct replica_reply *reply) {
+static void answer(struct replica_request *request, const struct replica_reply *reply,
+                   bool is_throttled) {
     struct unary *u = (struct unary *)(void *)request;
     struct buffer out = {0};
     if (reply->status == REPLOG_OK) encode_reply(u, &out);
+    if (reply->status == REPLOG_OK && is_throttled) work_encode_throttled(&out);
     job_records_free(request_of(u)->jobs);
     if (!unary_is_refused(u, reply)) unary_answer(u, &out);
+}
+
+static void answered(struct replica_request *request, const struct replica_reply *reply) {
+    answer(request, reply, false);
+}
+
+static void answered_throttled(struct replica_request *request, const struct replica_reply *reply) {
+    answer(request, reply, true);
 }
 
 /* Creates a request with room after it. Returns NULL after it has ended the call. */
@@ -99,6 +109,7 @@ static void work_message(struct rpc_call *call, const uint8_t *bytes, size_t siz
     if (q.reason_bytes) copy_reasons(r);
     memcpy(r->worker, q.worker, sizeof r->worker);
     r->take = throttle_is_early(call) ? 0 : q.take;
+    if (r->take < q.take) u->request.done = answered_throttled;
     r->takes_large = server_takes_large(call);
     r->wait_ms = q.wait_ms;
     ask(u);

@@ -212,6 +212,10 @@ void work_encode_end(struct buffer *out, uint32_t lease_ms, uint64_t cluster_id)
     pb_put_varint(out, PB_WORK_REPLY_CLUSTER_ID, cluster_id);
 }
 
+void work_encode_throttled(struct buffer *out) {
+    pb_put_varint(out, PB_WORK_REPLY_THROTTLED, 1);
+}
+
 static bool decode_job(const struct pb_field *field, replog_job *job,
                        struct read_details *details) {
     struct pb_reader r = pb_read(field->bytes.data, field->bytes.size_bytes);
@@ -246,6 +250,7 @@ enum work_part work_decode_part(struct work_reply *reply, replog_job *job,
         }
         if (f.number == PB_WORK_REPLY_LEASE_MS) ok = pb_get_u32(&f, &reply->lease_ms);
         if (f.number == PB_WORK_REPLY_CLUSTER_ID) ok = pb_get_u64(&f, &reply->cluster_id);
+        if (f.number == PB_WORK_REPLY_THROTTLED) ok = pb_get_bool(&f, &reply->is_throttled);
     }
     if (!ok) reply->at.failed = true;
     return WORK_PART_END;

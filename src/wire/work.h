@@ -53,12 +53,14 @@ void work_encode_job(struct buffer *out, const replog_record *record, const stru
                      uint64_t time_us, uint32_t attempt, uint64_t token);
 void work_encode_lost(struct buffer *out, const struct work_lease *lease);
 void work_encode_end(struct buffer *out, uint32_t lease_ms, uint64_t cluster_id);
+void work_encode_throttled(struct buffer *out);
 
 /* A WorkReply that is being decoded; begin with {.at = pb_read(bytes, size_bytes)}. */
 struct work_reply {
     struct pb_reader at; /* `failed` is set if the message is malformed */
-    uint32_t lease_ms;   /* complete after the last part, like the next one */
+    uint32_t lease_ms;   /* complete after the last part, like the next two */
     uint64_t cluster_id;
+    bool is_throttled;
     struct read_details details; /* of the last job */
 };
 enum work_part { WORK_PART_END, WORK_PART_JOB, WORK_PART_LOST };

@@ -699,6 +699,7 @@ int main(int argc, char **argv) {
                                            .tls_cert = option(argv, "tls_cert"),
                                            .tls_key = option(argv, "tls_key"),
                                            .token = option(argv, "token"),
+                                           .client_id = option(argv, "client_id"),
                                            .cluster_id = number(option(argv, "cluster"))};
     CHECK(argc > 1);
     replog_status status = replog_client_open(argv[1], &options, &owner, &err);

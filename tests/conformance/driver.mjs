@@ -26,6 +26,7 @@ try {
     timeoutMs: given.timeout_ms && Number(given.timeout_ms),
     tls: tls.ca || tls.cert || tls.key ? tls : undefined,
     token: given.token,
+    clientId: given.client_id,
     clusterId: given.cluster && BigInt(given.cluster),
     fixedEndpoints: given.fixed === "1",
   });

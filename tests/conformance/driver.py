@@ -201,7 +201,7 @@ def open_client(kind, endpoints, *words):
     try:
         return kind(
             endpoints, session_name=o.get("session"), window=int(o.get("window", 256)),
-            timeout=timeout_of(words), token=o.get("token"),
+            timeout=timeout_of(words), token=o.get("token"), client_id=o.get("client_id"),
             fixed_endpoints=o.get("fixed") == "1", cluster_id=int(o.get("cluster", 0)),
             tls=replog.Tls(*files) if any(files) else None)
     except replog.ReplogError as error:

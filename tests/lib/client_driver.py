@@ -1,6 +1,6 @@
 """Controls a client library through its driver in tests/conformance. This is their protocol.
 
-    DRIVER ENDPOINTS [session=NAME] [window=N] [timeout_ms=N] [fixed=1] [cluster=ID]
+    DRIVER ENDPOINTS [session=NAME] [window=N] [timeout_ms=N] [fixed=1] [cluster=ID] [client_id=ID]
                      [tls_ca=FILE] [tls_cert=FILE] [tls_key=FILE] [token=TOKEN] [large_values=1]
 
 The driver opens one client, with fixed endpoints if fixed=1. If that fails, it prints an error line

@@ -4,6 +4,7 @@
 #include "base/error.h"
 #include "client/lib/appends/halt.h"
 #include "client/lib/calls/handle.h"
+#include "client/lib/calls/probe.h"
 
 enum { WINDOW_BYTES = 8 << 20 };
 
@@ -52,7 +53,7 @@ replog_status window_await(struct window *w, replog_client *client, uint64_t app
            (w->sent - w->answered > appends || w->size_bytes > WINDOW_BYTES)) {
         uint64_t before = w->answered;
         in_time = cond_wait_until(&w->answer, &w->mu, clock_mono_ms() + timeout_ms) ||
-                  w->answered > before;
+                  w->answered > before || client_was_throttled(client, timeout_ms);
     }
     replog_status status = w->failure.status;
     if (status) *err = w->failure;

@@ -12,6 +12,7 @@
 #include "base/thread.h"
 #include "client/cli/common/cli.h"
 #include "client/cli/dev/load_readers.h"
+#include "client/lib/calls/probe.h"
 
 enum { MAX_ERRORS_IN_A_ROW = 1000, LOOK_MS = 20, WAIT_MS = 100, APPLY_LOOK_MS = 5, STALL_S = 60 };
 
@@ -363,7 +364,7 @@ uint64_t bench_append_bytes(const struct bench_load *load) {
 void bench_drain(const struct bench_load *load) {
     bool told = false;
     for (uint64_t i = 0; i < load->n_clients; i++) {
-        while (replog_flush(load->clients[i], WAIT_MS, NULL)) {
+        while (client_flush_within(load->clients[i], WAIT_MS)) {
             if (told || !cli_interrupted()) continue;
             told = true;
             cli_release_signals();

@@ -241,13 +241,13 @@ static replog_status send_input(struct import *im, struct append_file *file, int
 static void settle(replog_client *client) {
     uint64_t until_ms = clock_mono_ms() + SETTLE_MS;
     client_halt(client);
-    if (!replog_flush(client, SAME_SIGNAL_MS, NULL)) return;
+    if (!client_flush_within(client, SAME_SIGNAL_MS)) return;
     cli_forget_interrupt();
     if (isatty(STDERR_FILENO))
         fprintf(stderr, "replog: waiting up to %d s for appends in flight; Ctrl-C gives up\n",
                 SETTLE_MS / 1000);
     while (!cli_interrupted() && clock_mono_ms() < until_ms)
-        if (!replog_flush(client, CHECK_MS, NULL)) return;
+        if (!client_flush_within(client, CHECK_MS)) return;
 }
 
 /* Returns the conditions under which --skip would lose lines, or "" if there are none. */

@@ -29,10 +29,14 @@ static bool refuses_all(const replog_client *c) {
     return c->stopping || c->is_fenced;
 }
 
+static uint64_t deadline_locked(const replog_client *c, struct backlog_item *item) {
+    return item->deadline_ms = client_after_quota_locked(c, item->deadline_ms, item->timeout_ms);
+}
+
 /* Moves items into the window. Returns false if out of memory. */
 static bool drain_locked(replog_client *c, uint64_t now_ms) {
     for (struct backlog_item *item; (item = c->backlog.first);) {
-        if (refuses_all(c) || item->deadline_ms <= now_ms || c->backlog.has_had_turn ||
+        if (refuses_all(c) || deadline_locked(c, item) <= now_ms || c->backlog.has_had_turn ||
             !client_has_room_locked(c, replog_batch_bytes(item->records)))
             break;
         const struct client_append append = {
@@ -90,7 +94,7 @@ uint64_t backlog_step_locked(replog_client *c, uint64_t now_ms) {
     }
     uint64_t due_ms = UINT64_MAX;
     for (struct backlog_item **at = &b->first; *at; at = &(*at)->next) {
-        due_ms = min_u64(due_ms, (*at)->deadline_ms);
+        due_ms = min_u64(due_ms, deadline_locked(c, *at));
         if (due_ms > now_ms && !refuses_all(c)) continue;
         fail_locked(c, at);
         return 0; /* the list may have changed during the callback */

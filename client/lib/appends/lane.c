@@ -257,8 +257,8 @@ bool client_expire_locked(replog_client *c, uint64_t now_ms) {
         struct client_lane *lane = &c->lanes[i];
         for (uint64_t at = lane->head; at < lane->tail && n < DELIVER_AT_ONCE; at++) {
             struct client_append *a = client_slot(lane, at);
-            /* The server ends a unary call at its deadline, with a more precise error text. */
-            if (a->reported || (lane->unary && lane->call && at < lane->cursor)) continue;
+            /* The server ends a timed call at its deadline, with a more precise error text. */
+            if (a->reported || (lane->is_timed && lane->call && at < lane->cursor)) continue;
             if (client_append_deadline_ms(lane, a) <= now_ms) {
                 n += overdue_locked(lane, a, at, &done[n]);
             } else if (a->deadline_ms < next) {

@@ -157,16 +157,21 @@ static bool takes_records(const replog_producer *p) {
     return !p->n_unreported && !p->is_closing && !p->client->stopping;
 }
 
+/* Waits for a change. Returns false at the deadline, which a quota moves. */
+static bool wait_locked(replog_producer *p, uint64_t *deadline_ms) {
+    if (cond_wait_until(&p->changed, &p->client->mu, *deadline_ms)) return true;
+    *deadline_ms = client_after_quota_locked(p->client, *deadline_ms, p->options.timeout_ms);
+    return clock_mono_ms() < *deadline_ms;
+}
+
 /* Waiting threads take turns, so that small records do not keep a large one out. */
 static void wait_room_locked(replog_producer *p, const struct record *r) {
     if ((has_room(p, r) && !p->is_reserved) || client_may_wait_locked(p->client, "", NULL)) return;
-    struct mutex *mu = &p->client->mu;
     uint64_t deadline_ms = clock_mono_ms() + p->options.timeout_ms;
     while (p->is_reserved)
-        if (!cond_wait_until(&p->changed, mu, deadline_ms)) return;
+        if (!wait_locked(p, &deadline_ms)) return;
     p->is_reserved = true;
-    while (takes_records(p) && !has_room(p, r) && cond_wait_until(&p->changed, mu, deadline_ms))
-        continue;
+    while (takes_records(p) && !has_room(p, r) && wait_locked(p, &deadline_ms)) continue;
     p->is_reserved = false;
     cond_broadcast(&p->changed);
 }

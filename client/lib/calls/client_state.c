@@ -35,3 +35,10 @@ void client_waiter_remove_locked(struct client_waiter *w) {
     if (w->next) w->next->at = w->at;
     cond_destroy(&w->cond);
 }
+
+uint64_t client_after_quota_locked(const replog_client *c, uint64_t deadline_ms,
+                                   uint32_t timeout_ms) {
+    const uint64_t until_ms = max_u64(c->lanes[0].held_until_ms, c->lanes[1].held_until_ms);
+    if (!until_ms) return deadline_ms;
+    return max_u64(deadline_ms, min_u64(until_ms, clock_mono_ms()) + timeout_ms);
+}

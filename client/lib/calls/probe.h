@@ -20,6 +20,10 @@ void client_use_log(replog_client *c, const char *name);
 /* Lets the name of a topic mean its partition 0, as in a list of logs, at any feature level.
  * It is for commands that know the partitions. Call it before the first append. */
 void client_use_stored_names(replog_client *c);
+/* Does the same as replog_flush, but no quota extends the timeout. */
+replog_status client_flush_within(replog_client *client, uint32_t timeout_ms);
+/* Returns true if a quota holds appends, or has done so within that time. */
+bool client_was_throttled(replog_client *client, uint32_t within_ms);
 /* Does the same as replog_get, and sets *expires_us as replog_values_expiries does. */
 replog_status client_get(replog_client *client, const void *key, size_t key_bytes, bool stale,
                          uint32_t timeout_ms, void **value, size_t *value_bytes, uint64_t *seq,

@@ -44,6 +44,10 @@ static replog_status take_locked(replog_worker *w, uint32_t take, bool waits, ui
     while (!job_set_count_alive(&w->ahead)) {
         replog_status status = worker_request_locked(w, &r, err);
         if (status || job_set_count_alive(&w->ahead) || w->is_stopped) return status;
+        if (!waits && answer.is_throttled) {
+            r.deadline_ms = client_deadline_ms(w->client, 0);
+            continue;
+        }
         if (!waits) return error_set(err, REPLOG_NOT_FOUND, "no job is available");
         if (clock_mono_ms() >= r.deadline_ms)
             return error_set(err, REPLOG_DEADLINE_EXCEEDED, "no job arrived in time");

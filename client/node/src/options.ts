@@ -14,7 +14,7 @@ const names = <T>(all: Record<keyof T, 1>) => Object.keys(all);
 const KNOWN = {
   Client: names<ClientOptions>({
     sessionName: 1, window: 1, windowBytes: 1, timeoutMs: 1, fixedEndpoints: 1, tls: 1, token: 1,
-    clusterId: 1,
+    clusterId: 1, clientId: 1,
   }),
   tls: names<Tls>({ ca: 1, cert: 1, key: 1 }),
   append: names<AppendOptions>({ ack: 1, conditions: 1, timeoutMs: 1 }),

@@ -37,6 +37,8 @@ export interface Outlet {
   /** The producers of the client that have records without a result. */
   busy: Set<Producer>;
   checkOpen(): void;
+  /** Returns the last time at which a quota held appends. */
+  lastHeldMs(): number;
   /** Appends a copy of encoded records. Never throws, but may reject. */
   append(records: Buffer, timeoutMs: number): Promise<AppendResult>;
 }
@@ -200,10 +202,13 @@ export class Producer {
         else resolve();
       };
       const send = { write, onDone, end };
-      const timer = setTimeout(() => {
+      const expire = () => {
+        const leftMs = this.#outlet.lastHeldMs() + this.#timeoutMs - performance.now();
+        if (leftMs > 0) return void (timer = setTimeout(expire, leftMs));
         end(this.#noSpace(`within ${this.#timeoutMs} ms`));
         this.#advance();
-      }, this.#timeoutMs);
+      };
+      let timer = setTimeout(expire, this.#timeoutMs);
       this.#waiting.add(send);
       this.#waitingBytes += sizeBytes;
     });

@@ -37,6 +37,11 @@ export interface ClientOptions {
    * other clusters, calls fail with FAILED_PRECONDITION.
    */
   clusterId?: bigint;
+  /**
+   * Names the program for quotas and `replog top`, in up to 255 printable ASCII characters. No
+   * append times out while a quota holds it.
+   */
+  clientId?: string;
 }
 
 /** A named log: its name, or the result of `client.log(name)`. */

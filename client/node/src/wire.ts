@@ -31,7 +31,7 @@ export interface Replies {
   OpenSession: Session & { session: bigint; clusterId: bigint };
   AppendStream: AppendResult & {
     sequence: bigint; failedCondition: number; actualSeq: bigint; noLog: boolean; noKv: boolean;
-    noLease: boolean; bundleBytes: number; furtherSeqs: bigint[];
+    noLease: boolean; bundleBytes: number; furtherSeqs: bigint[]; throttleMs: number;
   };
   Read: Position & {
     records: ReadRecord[]; consumerAsOfSeq: bigint; truncatedBeforeUs: bigint; logId: bigint;

@@ -386,14 +386,17 @@ class Client(Log):
         token: A bearer token or "USER:PASSWORD", instead of a certificate. Needs `tls`.
         cluster_id: Uses only this cluster. The default is the first one that replies. If all
             endpoints belong to other clusters, calls raise "FAILED_PRECONDITION".
+        client_id: Names the program for quotas and `replog top`, in up to 255 printable ASCII
+            characters. No append or flush times out while a quota holds it.
     """
 
     def __init__(self, endpoints: str | Sequence[str], *, session_name: str | None = None,
                  window: int = 256, window_bytes: int = 16 << 20, timeout: float | None = None,
                  fixed_endpoints: bool = False, tls: Tls | None = None,
-                 token: str | None = None, cluster_id: int = 0) -> None:
+                 token: str | None = None, cluster_id: int = 0,
+                 client_id: str | None = None) -> None:
         super().__init__(Core(Threads(), endpoints, session_name, window, window_bytes, timeout,
-                              fixed_endpoints, tls, token, cluster_id), "")
+                              fixed_endpoints, tls, token, cluster_id, client_id), "")
 
     def session(self, *, timeout: float | None = None) -> Session:
         """Takes over `session_name` once, and returns the state in which its last owner left it."""

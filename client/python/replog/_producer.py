@@ -181,9 +181,12 @@ class BaseProducer:
                 self._raise_failures_locked()
                 if (self._waiting and not in_callback) or not self._take_locked(record):
                     self._open_until, self._waiting[taken] = 0, record
-                    deadline = 0 if in_callback else monotonic() + self._timeout_s
-            while taken in self._waiting and not self._has_ended() and monotonic() < deadline:
-                await taken.wait(min(deadline - monotonic(), SIGNAL_S))
+            began = monotonic()
+            while taken in self._waiting and not (in_callback or self._has_ended()):
+                left_s = max(began, self._window.last_held()) + self._timeout_s - monotonic()
+                if left_s <= 0:
+                    break
+                await taken.wait(min(left_s, SIGNAL_S))
         finally:
             with self._changed:
                 is_left_out = self._waiting.pop(taken, None)

@@ -493,10 +493,11 @@ class Client(Log):
     def __init__(self, endpoints: str | Sequence[str], *, session_name: str | None = None,
                  window: int = 256, window_bytes: int = 16 << 20, timeout: float | None = None,
                  fixed_endpoints: bool = False, tls: Tls | None = None,
-                 token: str | None = None, cluster_id: int = 0) -> None:
+                 token: str | None = None, cluster_id: int = 0,
+                 client_id: str | None = None) -> None:
         io = Loop(lambda: self._core.abort(), lambda: self._core.close())
         super().__init__(Core(io, endpoints, session_name, window, window_bytes, timeout,
-                              fixed_endpoints, tls, token, cluster_id), "")
+                              fixed_endpoints, tls, token, cluster_id, client_id), "")
 
     async def session(self, *, timeout: float | None = None) -> Session:
         """Takes over `session_name` once, and returns the state in which its last owner left it."""

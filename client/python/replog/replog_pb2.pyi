@@ -1505,16 +1505,18 @@ class VerifyRequest(_message.Message):
     def __init__(self, seq: _Optional[int] = ..., part_bytes: _Optional[int] = ..., place: _Optional[bytes] = ..., restarts: bool = ...) -> None: ...
 
 class WorkReply(_message.Message):
-    __slots__ = ["cluster_id", "jobs", "lease_ms", "lost"]
+    __slots__ = ["cluster_id", "jobs", "lease_ms", "lost", "throttled"]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     JOBS_FIELD_NUMBER: _ClassVar[int]
     LEASE_MS_FIELD_NUMBER: _ClassVar[int]
     LOST_FIELD_NUMBER: _ClassVar[int]
+    THROTTLED_FIELD_NUMBER: _ClassVar[int]
     cluster_id: int
     jobs: _containers.RepeatedCompositeFieldContainer[Job]
     lease_ms: int
     lost: _containers.RepeatedCompositeFieldContainer[LostLease]
-    def __init__(self, jobs: _Optional[_Iterable[_Union[Job, _Mapping]]] = ..., lost: _Optional[_Iterable[_Union[LostLease, _Mapping]]] = ..., lease_ms: _Optional[int] = ..., cluster_id: _Optional[int] = ...) -> None: ...
+    throttled: bool
+    def __init__(self, jobs: _Optional[_Iterable[_Union[Job, _Mapping]]] = ..., lost: _Optional[_Iterable[_Union[LostLease, _Mapping]]] = ..., lease_ms: _Optional[int] = ..., cluster_id: _Optional[int] = ..., throttled: bool = ...) -> None: ...
 
 class WorkRequest(_message.Message):
     __slots__ = ["cluster_id", "consumer", "done", "log", "release", "renew", "take", "unused", "wait_ms", "worker"]
