@@ -44,8 +44,9 @@ def names(n: int) -> list[bytes]:
     return [b"k%d" % i for i in range(n)]
 
 
-def has_once(client: Queue, keys: list[bytes], **options: object) -> None:
-    equal([row[2] for row in read(client, **options)], keys, "the keys in the log")
+def has_once(client: Queue, keys: list[bytes]) -> None:
+    """Skips the record without a key with which a cluster of the tests begins."""
+    equal([row[2] for row in read(client) if row[2]], keys, "the keys in the log")
 
 
 def all_appended(client: Queue, n: int) -> None:
@@ -148,7 +149,7 @@ def a_full_window_keeps_its_connection_and_delays_no_get(t: Test, connect: Conne
     check(client.status("get", b"k159") == "NOT_FOUND", "the quota has not held the records")
     c.cli("quota", "delete", "--client", "slow").ok()
     equal({row[0] for row in client.call("flush")[0]}, {"sent"}, "the records")
-    equal([row[2] for row in read(client)], [b"first", *names(160)], "the keys in the log")
+    has_once(client, [b"first", *names(160)])
 
 
 # ---- Consuming
@@ -167,7 +168,7 @@ def a_held_read_outlasts_its_timeout(t: Test, connect: Connect) -> None:
     client = slow(connect, c.endpoints)
     keys = fill(client, 2, TIMEOUT_MS)
     with lasts(TIMEOUT_MS):
-        client.call("open")
+        client.call("open", prefix=b"k")
         equal([row[2] for row in client.rows("next", 2)], keys, "the records")
 
 
@@ -204,7 +205,7 @@ def a_consume_quota_holds_through_a_failover(t: Test, connect: Connect) -> None:
     client = slow(connect, c.endpoints, FAILOVER_MS)
     keys = fill(client, 6, FAILOVER_MS)
     with lasts(2 * FAILOVER_MS):  # each member lets its first reply pass
-        client.call("open")
+        client.call("open", prefix=b"k")
         rows = client.rows("next", 1)
         client.send("next", len(keys) - 1)
         for node in c.nodes:  # one of them serves the read, and one leads

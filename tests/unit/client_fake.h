@@ -211,7 +211,7 @@ static uint64_t fake_admit(struct rpc_call *call, const Replog__V1__AppendReques
     return 0;
 }
 
-static void fake_append(struct rpc_call *call, const Replog__V1__AppendRequest *m, bool stream) {
+static void fake_append(struct rpc_call *call, const Replog__V1__AppendRequest *m) {
     struct fake_call *state = fake_state(call);
     if (!state->over && fake.silent) {
         if (fake.held) rpc_call_unref(fake.held);
@@ -219,7 +219,7 @@ static void fake_append(struct rpc_call *call, const Replog__V1__AppendRequest *
     }
     if (state->over || fake.silent) return;
     if (state->cluster_id == 0) state->cluster_id = m->cluster_id;
-    if (fake.behind && stream && !state->late) {
+    if (fake.behind && !state->late) {
         const ProtobufCBinaryData *value = &m->records[0]->value;
         state->late = value->len == 8 && memcmp(value->data, "too much", 8) == 0;
         if (state->late) return;
@@ -229,7 +229,6 @@ static void fake_append(struct rpc_call *call, const Replog__V1__AppendRequest *
         fake_reject(call, REPLOG_RESOURCE_EXHAUSTED, "too much waits for its commit");
         return;
     }
-    state->over = !stream;
     if (!fake_leads(call, state->node)) {
         state->over = true;
         fake_refuse(call);
@@ -248,10 +247,7 @@ static void fake_append(struct rpc_call *call, const Replog__V1__AppendRequest *
                         &(struct rpc_trailer){"replog-outcome", "applied"}, 1);
         return;
     }
-    if (fake.move_after == 0 || fake.move_after > FAKE_LOST) {
-        fake_reply(call, seq, m->sequence);
-        if (!stream) rpc_finish(call, REPLOG_OK, NULL);
-    }
+    if (fake.move_after == 0 || fake.move_after > FAKE_LOST) fake_reply(call, seq, m->sequence);
     if (fake.move_after > 0 && --fake.move_after == 0) {
         fake.leader = (fake.leader + 1) % FAKE_NODES;
         state->over = true;
@@ -269,17 +265,15 @@ static void fake_on_stream(struct rpc_call *call, const uint8_t *bytes, size_t s
     fake_lock();
     char *user = rpc_call_user(call);
     if (user >= fake.nodes && user < fake.nodes + FAKE_NODES) fake.streams++;
-    fake_append(call, m, true);
+    fake_append(call, m);
     fake_unlock();
     protobuf_c_message_free_unpacked(&m->base, NULL);
 }
 
-static void fake_on_append(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
-    Replog__V1__AppendRequest *m = fake_unpack(bytes, size_bytes);
+static void fake_on_end(struct rpc_call *call) {
     fake_lock();
-    fake_append(call, m, false);
+    if (!fake.silent && !fake_state(call)->over) rpc_finish(call, REPLOG_OK, NULL);
     fake_unlock();
-    protobuf_c_message_free_unpacked(&m->base, NULL);
 }
 
 /* Returns true if the caller should answer this unary call. Otherwise it was refused, or is ignored
@@ -500,7 +494,6 @@ static bool fake_has_logs(struct rpc_call *call) {
         if (fake_has_logs(call)) fake_on_##name(call, bytes, size_bytes);                          \
     }
 FAKE_OF_LOGS(stream)
-FAKE_OF_LOGS(append)
 FAKE_OF_LOGS(commit)
 FAKE_OF_LOGS(read)
 
@@ -518,8 +511,11 @@ static void fake_permit(void *user, const struct rpc_call *call, const char *pat
 static replog_status fake_listen(int node, const char *address, bool is_old,
                                  struct rpc_server **server, replog_error *err) {
     static const struct rpc_method methods[] = {
-        {"AppendStream", true, true, {.message = fake_on_stream, .closed = fake_closed}, NULL},
-        {"Append", false, false, {.message = fake_on_append, .closed = fake_closed}, NULL},
+        {"AppendStream",
+         true,
+         true,
+         {.message = fake_on_stream, .end = fake_on_end, .closed = fake_closed},
+         NULL},
         {"OpenSession", false, false, {.message = fake_on_open, .closed = fake_closed}, NULL},
         {"CommitPosition", false, false, {.message = fake_on_commit, .closed = fake_closed}, NULL},
         {"CloseSession", false, false, {.message = fake_on_close, .closed = fake_closed}, NULL},
@@ -530,8 +526,11 @@ static replog_status fake_listen(int node, const char *address, bool is_old,
         {"Scan", false, true, {.message = fake_on_scan, .closed = fake_closed}, NULL},
     };
     static const struct rpc_method of_logs[] = {
-        {"AppendStream", true, true, {.message = fake_logs_stream, .closed = fake_closed}, NULL},
-        {"Append", false, false, {.message = fake_logs_append, .closed = fake_closed}, NULL},
+        {"AppendStream",
+         true,
+         true,
+         {.message = fake_logs_stream, .end = fake_on_end, .closed = fake_closed},
+         NULL},
         {"CommitPosition",
          false,
          false,
