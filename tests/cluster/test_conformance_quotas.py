@@ -54,6 +54,10 @@ def all_appended(client: Queue, n: int) -> None:
     equal([row if row[0] != "appended" else "ok" for row in rows], ["ok"] * n, "the results")
 
 
+def all_sent(client: Queue) -> None:
+    equal([row for row in client.call("flush")[0] if row[0] != "sent"], [], "the failed records")
+
+
 @for_each_client
 def a_client_id_is_printable_and_short(t: Test, connect: Connect) -> None:
     endpoints = t.cluster(1).endpoints
@@ -79,7 +83,7 @@ def held_appends_and_producers_outlast_their_timeouts(t: Test, connect: Connect)
         for key in keys:  # the first one is held, and the others wait for the window
             other.send("submit", put(key))
         client.call("send", put(b"k"), count=len(keys))  # waits for the producer
-        equal({row[0] for row in client.call("flush")[0]}, {"sent"}, "the records")
+        all_sent(client)
     for _ in keys:
         other.answer()
     all_appended(other, len(keys))
@@ -147,8 +151,8 @@ def a_full_window_keeps_its_connection_and_delays_no_get(t: Test, connect: Conne
         time.sleep(TIMEOUT_MS / 2000)
         equal(client.value("get", b"first")[0], b"v", "a get")
     check(client.status("get", b"k159") == "NOT_FOUND", "the quota has not held the records")
-    c.cli("quota", "delete", "--client", "slow").ok()
-    equal({row[0] for row in client.call("flush")[0]}, {"sent"}, "the records")
+    c.cli("quota", "set", "--client", "slow", "--produce", int(2e6 / SLOW)).ok()
+    all_sent(client)
     has_once(client, [b"first", *names(160)])
 
 

@@ -465,7 +465,7 @@ class Commands(JobCommands):
             deadline = time.monotonic() + self.timeout_s
             record = self.reader.poll(self.timeout_s) if self.follows else next(self.reader, None)
             if not record:
-                return check_end(deadline)
+                return check_end(deadline) if self.follows else None
             self.record = record
             write_record(record, self.shows_extras)
 

@@ -130,7 +130,7 @@ class Commands(driver.JobCommands):
             record = await (self.reader.poll(self.timeout_s) if self.follows
                             else anext(self.reader, None))
             if not record:
-                return driver.check_end(deadline)
+                return driver.check_end(deadline) if self.follows else None
             self.record = record
             driver.write_record(record, self.shows_extras)
 
