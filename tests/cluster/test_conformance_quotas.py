@@ -62,7 +62,8 @@ def all_sent(client: Queue) -> None:
 def a_client_id_is_printable_and_short(t: Test, connect: Connect) -> None:
     endpoints = t.cluster(1).endpoints
     for bad in "a" * 256, "a\tb", "é", " a", "a ":
-        equal(connect(endpoints, client_id=bad).receive()[1][:2], ("error", "INVALID_ARGUMENT"), bad)
+        last = connect(endpoints, client_id=bad).receive()[1]
+        equal(last[:2], ("error", "INVALID_ARGUMENT"), f"the id {bad!r}")
     for good in "", "~ " * 127 + "!":
         appended(connect(endpoints, client_id=good), put())
 
