@@ -62,8 +62,9 @@ void sim_call_begin(struct sim_caller *c, uint64_t member, const char *path, uin
     c->is_over = false;
     c->path = path;
     c->member = member;
-    struct rpc_header headers[2];
+    struct rpc_header headers[3];
     size_t n = 0;
+    if (c->client_id) headers[n++] = (struct rpc_header){"replog-client", c->client_id};
     if (c->asks_for_bundles) headers[n++] = (struct rpc_header){"replog-bundles", "131072"};
     if (c->sim->has_large && !c->is_released)
         headers[n++] = (struct rpc_header){"replog-large", "yes"};

@@ -16,6 +16,7 @@ struct sim_caller {
     struct cond changed;
     const char *path;
     uint64_t member;
+    const char *client_id; /* also on Kafka's port; NULL: none */
     bool asks_for_bundles; /* in the metadata of each call */
     bool is_released;      /* its calls lack the header replog-large */
     /* Results */

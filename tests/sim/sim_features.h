@@ -23,6 +23,7 @@ enum sim_feature {
     SIM_USERS,
     SIM_STORE_ROT,
     SIM_ERASURE,
+    SIM_QUOTAS,
     SIM_N_FEATURES
 };
 
@@ -44,6 +45,8 @@ static inline void sim_features_of(uint64_t seed, bool has[SIM_N_FEATURES]) {
     has[SIM_LARGE] = has[SIM_LOGS] && seed % 37 < 7;
     has[SIM_USERS] = has[SIM_KAFKA] && seed % 41 % 3 < 2;
     has[SIM_ERASURE] = seed % 43 % 6 == 2;
+    /* These remainders spare the runs that seeds.txt and finds.txt had recorded before. */
+    has[SIM_QUOTAS] = has[SIM_KAFKA] && (UINT64_C(0x2d8ec5f7a9c2775d) >> seed % 109 % 62 & 1);
 }
 
 #endif

@@ -7,6 +7,7 @@
 #include "sim_impl.h"
 #include "sim_oracle_kafka.h"
 #include "sim_port.h"
+#include "sim_quotas.h"
 
 enum { LOOK_US = 100000, WAKES_MS = 3000, BACKLOG = 300, LATEST = -1, EARLIEST = -2 };
 
@@ -310,6 +311,7 @@ void sim_kafka_main(void *arg) {
     }
     if (c->sim->has_users) sim_kafka_start_users(c);
     if (c->sim->has_compaction) sim_tenant_start(c, create_compacted, 300000);
+    if (c->sim->has_quotas) sim_quotas_start(c);
     sim_thread_sleep(c->sim->healed_us - c->sim->now_us);
     while (c->n_tasks > 0) {
         sim_logs_put_off_end(c->sim, LOOK_US);

@@ -98,7 +98,8 @@ static int version_of(const struct sim_kafka *k, const struct api *api) {
 void sim_kafka_send(struct sim_kafka *k, const char *name, const void *request) {
     const struct api *api = find_api(name);
     int version = version_of(k, api);
-    const struct kafka_header header = {api->key, version, 0, {0}};
+    struct kafka_header header = {api->key, version, 0, {0}};
+    if (k->t->caller.client_id) header.client_id = slice_of_text(k->t->caller.client_id);
     struct buffer frame = {0};
     buffer_u32(&frame, 0);
     kafka_encode(&kafka_header_type, 0, &header, &frame);
@@ -106,6 +107,7 @@ void sim_kafka_send(struct sim_kafka *k, const char *name, const void *request) 
     kafka_encode(api->request, version, request, &frame);
     kafka_put(frame.data, 4, (int64_t)frame.size_bytes - 4);
     k->held = frame;
+    k->last_request_bytes = frame.size_bytes - 4;
     if (!k->holds_back) sim_kafka_release(k);
 }
 

@@ -18,6 +18,7 @@ struct sim_kafka {
     int version;     /* of requests and replies; 0: the highest with the names of topics */
     bool holds_back; /* the next request waits in `held` for sim_kafka_release */
     int64_t n_sent, n_taken;
+    size_t last_request_bytes;
     struct buffer in, reply, held;
     struct kafka_arena arena; /* of the last reply */
     struct mutex lock;

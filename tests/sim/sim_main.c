@@ -21,6 +21,7 @@
 #include "sim_node.h"
 #include "sim_objects.h"
 #include "sim_priority.h"
+#include "sim_quotas.h"
 #include "sim_store_rot.h"
 #include "sim_watch.h"
 #include "sim_witness.h"
@@ -71,6 +72,7 @@ static void run_one(const struct sim_options *options, struct result *result) {
     sim_threads_begin(sim);
     sim_rpc_begin(sim);
     sim_services_begin(sim);
+    sim_quotas_begin(sim);
     sim->objects = sim->keep_ms ? sim_objects_new(sim) : NULL;
     if (sim->objects) sim_objects_begin_faults(sim);
     sim->watch = sim_watch_new(sim);
@@ -364,6 +366,10 @@ static int run_many(const struct sim_options *options, uint64_t from, uint64_t t
            " expiries",
            t.counters.batches, t.counters.fetched, t.counters.group_blocks, t.counters.keeps,
            t.counters.policy_changes, t.counters.kept_expiries);
+    printf(", %" PRIu64 " checks of quotas, producers throttled for %" PRIu64
+           " s and consumers for %" PRIu64 " s",
+           t.counters.quota_checks, t.counters.throttled_ms[0] / 1000,
+           t.counters.throttled_ms[1] / 1000);
     printf("; %.1f s, %.1f seeds a second\nfaults: ", s, (double)(t.runs + t.failed) / s);
     print_faults(t.faults);
     printf("; %" PRIu64 " entries skipped by scans\n", t.counters.skipped);
