@@ -46,6 +46,7 @@ class Row:
     SETTINGS = {}  # of the topic, apart from its retention
     MEMBER = {}  # settings of the group's member
     CODEC = "none"  # of the running producer
+    PRODUCER = {}  # its further settings
     LEVEL = 0  # the feature level that it needs, if the newest release lacks that
 
     def __init_subclass__(cls):
@@ -106,7 +107,7 @@ class Row:
         """Starts or restarts all clients."""
         self.start_native()
         if self.topic:
-            self.producer = Producer(self.stage, self.name, self.CODEC)
+            self.producer = Producer(self.stage, self.name, self.CODEC, **self.PRODUCER)
             self.start_member()
 
     def read(self):
@@ -498,5 +499,40 @@ class User(Row):
         equal(self.acl("list"), self.acls if exists else [], "the ACLs")
 
 
+class Quota(Row):
+    """Its Kafka clients have a client id with quotas, which throttles each write. A copy of its
+    log has no quota."""
+
+    name, LEVEL = "quota", 17
+    LOGS = [Log("meters", has_keys=True)]
+    MEMBER = {"client_id": name}
+    RATES = {"produce": 16_000, "consume": 200_000}
+    quotas = []
+
+    def start(self):
+        if not self.quotas:
+            rates = [f"--{kind}={rate}B" for kind, rate in self.RATES.items()]
+            self.stage.cli("quota", "set", "--client", self.name, *rates).ok()
+            self.quotas = [{"user": None, "client": self.name, **self.RATES}]
+        self.events = []
+        self.PRODUCER = {"client_id": self.name, "throttle_cb": self.events.append}
+        super().start()
+
+    def write(self):
+        """The record exceeds the burst. A new quota needs a moment to reach the leader's port."""
+        def is_throttled():
+            self.events.clear()
+            self.producer.write(self.log, records("heavy", size=10_000))
+            self.producer.client.poll(0)
+            return any(event.throttle_time for event in self.events)
+
+        super().write()
+        sound(any(is_throttled() for _ in range(3)), "the producer is not throttled")
+
+    def check(self):
+        super().check()
+        equal(self.stage.cli("quota", "list").ok().json, self.quotas, "the quotas")
+
+
 ROWS = [Default, Keyed, Keyless, Topic, Packed, Compressed, Compacted, Viewless, Large, Committed,
-        Aborted, Open, Queue, Timers, Groups, User]
+        Aborted, Open, Queue, Timers, Groups, User, Quota]

@@ -147,7 +147,7 @@ def confluent():
     return importlib.import_module("confluent_kafka")
 
 
-def kafka_settings(stage, user, **own):
+def kafka_settings(stage, user, throttle_cb=None, **own):
     """Returns the settings of a client. Its pauses are short, to save time."""
     logger = logging.Logger(user)
     logger.addHandler(logging.FileHandler(f"{stage.t.dir}/{user}.client"))
@@ -160,16 +160,16 @@ def kafka_settings(stage, user, **own):
         own.update(zip(("ssl_ca_location", "ssl_certificate_location", "ssl_key_location"),
                        stage.files_of(user)), security_protocol="SSL")
     own.update(reconnect_backoff_max_ms=200, allow_auto_create_topics=False)
-    return dict(dotted(own), logger=logger)
+    return dict(dotted(own), logger=logger, **{"throttle_cb": throttle_cb} if throttle_cb else {})
 
 
 class Producer:
     """An idempotent producer."""
 
-    def __init__(self, stage, user, codec="none"):
+    def __init__(self, stage, user, codec="none", **settings):
         self.client = confluent().Producer(
             kafka_settings(stage, user, enable_idempotence=True, compression_type=codec,
-                           message_max_bytes=12 << 20))
+                           message_max_bytes=12 << 20, **settings))
         self.sent, self.reports = [], {}
 
     def send(self, log, records):
