@@ -168,7 +168,7 @@ def users(t, comparison):
     c, keys = kafka_cluster(t, 1, LOGINS, name="users"), Certificates(t).for_cluster()
     for line in ("user set a", "user set b", "user list", "user delete b",
                  "acl add a --producer --topic t", "acl list", "acl check a write topic t",
-                 "acl delete a --all"):
+                 "acl delete a --all", "quota set --user a --produce 1M"):
         run(line)
     c.stop()
     c[1].extra, c.cli_options = keys.options("127.0.0.1"), keys.options("client")

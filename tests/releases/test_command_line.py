@@ -112,3 +112,12 @@ def test_the_example_settings_stay_valid(t):
     install(c[1], current(t))
     c.ready()
     c.stop()
+
+
+def test_top_names_the_members_that_count_no_callers(t):
+    c = release(t, NEWEST).cluster(3)
+    install(c[1], current(t))
+    c.ready()
+    report = c.cli(*"top --by user --count 1 --interval 100".split()).ok().json[0]
+    equal([(m["id"], "upgrade it" in m["error"]) for m in report["missing"]],
+          [(2, True), (3, True)], "the missing members")
