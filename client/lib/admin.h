@@ -4,11 +4,12 @@
 
 #include "record/job_policy.h"
 #include "replog/client.h"
+#include "wire/consumer.h"
 
 struct whole_consumer {
     replog_consumer info;
     struct job_policy policy;
-    uint64_t n_dead_letters; /* only from a list */
+    struct listed_jobs listed; /* only from a list */
 };
 
 /* Does the same as replog_create_consumer, and overwrites *c with the result. */

@@ -140,7 +140,8 @@ replog_status replog_get_consumer(replog_client *log, const char *name, uint32_t
     while (i < n && strcmp(all[i].info.name, name) != 0) i++;
     if (i < n && result) *result = all[i].info;
     if (i < n && s)
-        *s = (replog_settings){.policy = all[i].policy, .n_dead_letters = all[i].n_dead_letters};
+        *s = (replog_settings){.policy = all[i].policy,
+                               .n_dead_letters = all[i].listed.n_dead_letters};
     free(all);
     if (i < n) return REPLOG_OK;
     return error_caused(err, REPLOG_NOT_FOUND, REPLOG_CAUSE_NO_CONSUMER, "there is no consumer %s",

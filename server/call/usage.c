@@ -31,6 +31,7 @@ struct account {
     LIST_ENTRY(account) of_hash;
     TAILQ_ENTRY(account) of_age;
     uint64_t used_ms;
+    bool is_exempt; /* its last caller was */
     struct sample {
         uint64_t at_ms, totals[USAGE_FIGURES];
     } older, newer;
@@ -156,6 +157,7 @@ struct caller usage_open(struct server *s, struct principal user, struct slice c
     const uint64_t now_ms = clock_mono_ms();
     mutex_lock(&all->lock);
     struct account *a = find_locked(all, QUOTA_OF_PAIR, user, counted_part(client), now_ms);
+    if (a) a->is_exempt = is_exempt;
     mutex_unlock(&all->lock);
     if (!a) return (struct caller){0};
     const bool is_anonymous = strcmp(user.name, QUOTA_ANONYMOUS) == 0;
@@ -301,7 +303,7 @@ static void describe_locked(struct account *a, uint64_t now_ms, struct usage_row
     row->id = a->id;
     memcpy(row->user, a->user.name, strlen(a->user.name));
     memcpy(row->client, a->client.data, a->client.size_bytes);
-    memcpy(row->limits, a->limits, sizeof row->limits);
+    if (!a->is_exempt) memcpy(row->limits, a->limits, sizeof row->limits);
     for (size_t i = 0; i < USAGE_FIGURES; i++) {
         row->totals[i] = stats_get(&a->totals[i]);
         row->rates[i] = (double)(row->totals[i] - a->older.totals[i]) / seconds;

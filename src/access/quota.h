@@ -51,7 +51,7 @@ struct quota_limit {
     uint64_t rate; /* 0: none */
     enum quota_scope { QUOTA_OF_PAIR, QUOTA_OF_USER, QUOTA_OF_CLIENT } scope;
 };
-/* As in an ACL, the user of a quota may be the subject of a certificate. */
+/* Finds it. As in an ACL, the user of a quota may be the subject of a certificate. */
 struct quota_limit quota_find(const struct rights *t, struct principal user, struct slice client,
                               enum quota_kind kind);
 

@@ -74,21 +74,22 @@ void consumer_describe(const struct consumer *consumer, replog_consumer *out) {
                                     consumer->attempts};
 }
 
-/* Without n_letters, omits all numbers of jobs. */
+/* Without `listed`, omits all numbers of jobs. */
 static void encode_whole(struct buffer *out, uint32_t number, const replog_consumer *consumer,
-                         const struct job_policy *policy, const uint64_t *n_letters) {
+                         const struct job_policy *policy, const struct listed_jobs *listed) {
     const replog_sharing *sharing = &consumer->sharing;
     const replog_job_counts *n = &consumer->jobs;
     Replog__V1__JobCounts jobs =
         MESSAGE(job_counts, .waiting = n->waiting, .open = n->open, .parked = n->parked,
-                .oldest_ms = n->oldest_ms, .dead_letters = n_letters ? *n_letters : 0);
+                .oldest_ms = n->oldest_ms, .dead_letters = listed ? listed->n_dead_letters : 0,
+                .id = listed ? listed->id : 0);
     Replog__V1__Backoff backoff = backoff_of(policy);
     Replog__V1__Consumer m = MESSAGE(
         consumer, .name = (char *)consumer->name, .next_seq = consumer->next_seq,
         .hold = consumer->hold, .hold_limit_bytes = consumer->hold_limit_bytes,
         .lost = consumer->lost, .deleted = consumer->deleted, .lag = consumer->lag,
         .shared = sharing->shared, .ordered = sharing->ordered, .lease_ms = sharing->lease_ms,
-        .attempts = sharing->attempts, .jobs = n_letters ? &jobs : NULL,
+        .attempts = sharing->attempts, .jobs = listed ? &jobs : NULL,
         .time_limit_ms = policy->time_limit_ms, .backoff = policy->n_backoff ? &backoff : NULL,
         .dead_letter = (char *)policy->dead_letter, .paused = policy->is_paused);
     message_pack_field(out, number, &m.base);
@@ -115,17 +116,18 @@ static bool take_consumer(replog_consumer *consumer, struct job_policy *policy,
 }
 
 static bool decode_whole(const struct pb_field *field, replog_consumer *consumer,
-                         struct job_policy *policy, uint64_t *n_letters) {
+                         struct job_policy *policy, struct listed_jobs *listed) {
     struct unpacked u = {0};
     const Replog__V1__Consumer *m =
         MESSAGE_UNPACK(&u, consumer, field->bytes.data, field->bytes.size_bytes);
     bool ok = take_consumer(consumer, policy, m);
-    *n_letters = m->jobs ? m->jobs->dead_letters : 0;
+    *listed = m->jobs ? (struct listed_jobs){m->jobs->dead_letters, m->jobs->id}
+                      : (struct listed_jobs){0};
     return message_finish(&u) && ok && field->wire_type == PB_BYTES;
 }
 
 bool consumer_decode(const struct pb_field *field, replog_consumer *consumer) {
-    return decode_whole(field, consumer, &(struct job_policy){0}, &(uint64_t){0});
+    return decode_whole(field, consumer, &(struct job_policy){0}, &(struct listed_jobs){0});
 }
 
 /* ---- Requests */
@@ -362,16 +364,16 @@ static bool next_element(struct pb_reader *at, uint32_t number, struct pb_field 
 }
 
 void list_consumers_encode(struct buffer *out, const replog_consumer *consumer,
-                           const struct job_policy *policy, uint64_t n_letters) {
+                           const struct job_policy *policy, struct listed_jobs listed) {
     encode_whole(out, PB_LIST_CONSUMERS_REPLY_CONSUMERS, consumer, policy,
-                 consumer->sharing.shared ? &n_letters : NULL);
+                 consumer->sharing.shared ? &listed : NULL);
 }
 
 bool list_consumers_decode(struct pb_reader *at, replog_consumer *consumer,
-                           struct job_policy *policy, uint64_t *n_letters) {
+                           struct job_policy *policy, struct listed_jobs *listed) {
     struct pb_field f;
     if (!next_element(at, PB_LIST_CONSUMERS_REPLY_CONSUMERS, &f)) return false;
-    at->failed = !decode_whole(&f, consumer, policy, n_letters);
+    at->failed = !decode_whole(&f, consumer, policy, listed);
     return !at->failed;
 }
 

@@ -73,12 +73,16 @@ uint64_t prepared_decode_reply(struct slice reply);
 
 /* ---- ListConsumers. A reply is encoded one consumer after the other. */
 
+/* The figures of a shared consumer that replog_consumer lacks. */
+struct listed_jobs {
+    uint64_t n_dead_letters, id;
+};
 void list_consumers_encode(struct buffer *out, const replog_consumer *consumer,
-                           const struct job_policy *policy, uint64_t n_letters);
+                           const struct job_policy *policy, struct listed_jobs listed);
 /* Finds the next consumer of a reply, from `at` on, which begins with pb_read. Returns false at the
  * end, or if the reply is malformed; at->failed is then set. */
 bool list_consumers_decode(struct pb_reader *at, replog_consumer *consumer,
-                           struct job_policy *policy, uint64_t *n_letters);
+                           struct job_policy *policy, struct listed_jobs *listed);
 
 /* ---- Sessions with a name */
 

@@ -246,7 +246,8 @@ static void jobs(const uint8_t *bytes, size_t n) {
     struct job_details d;
     struct pb_reader at = pb_read(bytes, n);
     if (consumer_decode_reply(bytes, n, &consumer, &policy)) check_policy(&policy);
-    while (list_consumers_decode(&at, &consumer, &policy, &(uint64_t){0})) check_policy(&policy);
+    while (list_consumers_decode(&at, &consumer, &policy, &(struct listed_jobs){0}))
+        check_policy(&policy);
     at = pb_read(bytes, n);
     while (list_jobs_decode(&at, &(replog_job_info){0}, &d, &(uint64_t){0}))
         CHECK(memchr(d.worker, 0, sizeof d.worker) && memchr(d.reason, 0, sizeof d.reason));
@@ -265,7 +266,7 @@ static void names(struct fuzz *f) {
         print_consumer(&consumer);
     struct pb_reader at = pb_read(exact, bytes.size_bytes);
     for (replog_consumer listed;
-         list_consumers_decode(&at, &listed, &(struct job_policy){0}, &(uint64_t){0});)
+         list_consumers_decode(&at, &listed, &(struct job_policy){0}, &(struct listed_jobs){0});)
         print_consumer(&listed);
     at = pb_read(exact, bytes.size_bytes);
     while (list_sessions_decode(&at, &session))

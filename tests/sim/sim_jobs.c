@@ -166,7 +166,7 @@ static void list_consumers(struct sim_tenant *t, const struct sim_queue *q) {
     bool is_found = false;
     if (sim_tenant_call(t, SIM_LOGS("ListConsumers"), &(struct buffer){0}, q->log)) return;
     struct pb_reader at = pb_read(t->caller.replies[0]->data, t->caller.replies[0]->size_bytes);
-    while (!is_found && list_consumers_decode(&at, &consumer, &policy, &(uint64_t){0}))
+    while (!is_found && list_consumers_decode(&at, &consumer, &policy, &(struct listed_jobs){0}))
         is_found = strcmp(consumer.name, SIM_SHARED_NAME) == 0;
     sim_oracle_jobs_counted(t->sim, q, is_found ? &consumer : NULL, &policy);
 }

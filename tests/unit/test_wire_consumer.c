@@ -203,25 +203,30 @@ static void lists_of_consumers(void **state) {
     struct buffer b = {0};
     const replog_consumer other = {.name = "other", .next_seq = 1};
     replog_consumer got;
-    list_consumers_encode(&b, &lagging, &(struct job_policy){0}, 0);
-    list_consumers_encode(&b, &other, &(struct job_policy){0}, 0);
+    list_consumers_encode(&b, &lagging, &(struct job_policy){0}, (struct listed_jobs){0});
+    list_consumers_encode(&b, &other, &(struct job_policy){0}, (struct listed_jobs){0});
     Replog__V1__ListConsumersReply *p =
         reference_unpack(&replog__v1__list_consumers_reply__descriptor, &b);
     assert_int_equal(p->n_consumers, 2);
     assert_audit(p->consumers[0]);
     replog__v1__list_consumers_reply__free_unpacked(p, NULL);
     struct pb_reader at = pb_read(b.data, b.size_bytes);
-    assert_true(list_consumers_decode(&at, &got, &(struct job_policy){0}, &(uint64_t){0}));
+    assert_true(
+        list_consumers_decode(&at, &got, &(struct job_policy){0}, &(struct listed_jobs){0}));
     assert_same(&got, &audit);
     assert_int_equal(got.lag, 12);
-    assert_true(list_consumers_decode(&at, &got, &(struct job_policy){0}, &(uint64_t){0}));
+    assert_true(
+        list_consumers_decode(&at, &got, &(struct job_policy){0}, &(struct listed_jobs){0}));
     assert_same(&got, &other);
-    assert_false(list_consumers_decode(&at, &got, &(struct job_policy){0}, &(uint64_t){0}) ||
-                 at.failed);
+    assert_false(
+        list_consumers_decode(&at, &got, &(struct job_policy){0}, &(struct listed_jobs){0}) ||
+        at.failed);
     at = pb_read(b.data, b.size_bytes - 1);
-    assert_true(list_consumers_decode(&at, &got, &(struct job_policy){0}, &(uint64_t){0}));
-    assert_false(list_consumers_decode(&at, &got, &(struct job_policy){0}, &(uint64_t){0}) ||
-                 !at.failed);
+    assert_true(
+        list_consumers_decode(&at, &got, &(struct job_policy){0}, &(struct listed_jobs){0}));
+    assert_false(
+        list_consumers_decode(&at, &got, &(struct job_policy){0}, &(struct listed_jobs){0}) ||
+        !at.failed);
     buffer_free(&b);
 }
 
@@ -317,7 +322,7 @@ static void decode_all(const uint8_t *bytes, size_t size_bytes) {
     (void)consumer_decode_reply(bytes, size_bytes, &(replog_consumer){0}, &(struct job_policy){0});
     struct pb_reader at = pb_read(bytes, size_bytes);
     for (replog_consumer listed;
-         list_consumers_decode(&at, &listed, &(struct job_policy){0}, &(uint64_t){0});)
+         list_consumers_decode(&at, &listed, &(struct job_policy){0}, &(struct listed_jobs){0});)
         assert_true(strlen(listed.name) <= REPLOG_MAX_NAME_BYTES);
     at = pb_read(bytes, size_bytes);
     while (list_sessions_decode(&at, &session))
@@ -327,8 +332,8 @@ static void decode_all(const uint8_t *bytes, size_t size_bytes) {
 static void damaged_messages_are_safe(void **state) {
     (void)state;
     struct buffer b = {0};
-    list_consumers_encode(&b, &lagging, &(struct job_policy){0}, 0);
-    list_consumers_encode(&b, &lagging, &(struct job_policy){0}, 0);
+    list_consumers_encode(&b, &lagging, &(struct job_policy){0}, (struct listed_jobs){0});
+    list_consumers_encode(&b, &lagging, &(struct job_policy){0}, (struct listed_jobs){0});
     decode_damaged(&b, decode_all);
     buffer_clear(&b);
     list_sessions_encode(&b, &(replog_session){"pay", 7, 300, 300});

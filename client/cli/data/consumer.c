@@ -98,6 +98,7 @@ const char help_consumer[] =
     "  open              jobs that are leased or pending\n"
     "  parked            jobs that have had their last attempt\n"
     "  oldest_ms         the age of the oldest job that is waiting or open; 0: none\n"
+    "  id                as the page and the metrics show it; a seek changes it\n"
     "  dead_letters      jobs that have become dead letters so far. Only if there are any\n"
     "\n"
     "jobs prints one object for each job.\n"

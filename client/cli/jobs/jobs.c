@@ -67,20 +67,23 @@ void jobs_describe(const struct cli *cli, struct buffer *line, const struct whol
     if (cli->json) {
         describe_as_json(line, &c->info, is_listed);
         policy_as_json(line, &c->policy);
-        if (c->n_dead_letters) json_number_member(line, "dead_letters", c->n_dead_letters);
+        if (c->listed.id) json_number_member(line, "id", c->listed.id);
+        if (c->listed.n_dead_letters)
+            json_number_member(line, "dead_letters", c->listed.n_dead_letters);
     } else {
         describe_as_text(line, &c->info, is_listed);
         policy_as_text(line, &c->policy);
-        if (c->n_dead_letters)
-            buffer_printf(line, "\t%" PRIu64 " dead letter%s so far", c->n_dead_letters,
-                          c->n_dead_letters == 1 ? "" : "s");
+        if (c->listed.n_dead_letters)
+            buffer_printf(line, "\t%" PRIu64 " dead letter%s so far", c->listed.n_dead_letters,
+                          c->listed.n_dead_letters == 1 ? "" : "s");
     }
 }
 
 void jobs_add_cells(struct buffer *row, const struct whole_consumer *c) {
     char age[QUANTITY_BYTES];
     buffer_printf(row, "\t%" PRIu64 "\t%" PRIu64 "\t%" PRIu64 "\t%" PRIu64 "\t%s",
-                  c->info.jobs.waiting, c->info.jobs.open, c->info.jobs.parked, c->n_dead_letters,
+                  c->info.jobs.waiting, c->info.jobs.open, c->info.jobs.parked,
+                  c->listed.n_dead_letters,
                   c->info.jobs.oldest_ms ? age_text(c->info.jobs.oldest_ms, age) : "-");
     describe_as_text(row, &c->info, false);
     policy_as_text(row, &c->policy);

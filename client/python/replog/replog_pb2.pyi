@@ -664,18 +664,20 @@ class Job(_message.Message):
     def __init__(self, record: _Optional[_Union[Record, _Mapping]] = ..., attempt: _Optional[int] = ..., token: _Optional[int] = ...) -> None: ...
 
 class JobCounts(_message.Message):
-    __slots__ = ["dead_letters", "oldest_ms", "open", "parked", "waiting"]
+    __slots__ = ["dead_letters", "id", "oldest_ms", "open", "parked", "waiting"]
     DEAD_LETTERS_FIELD_NUMBER: _ClassVar[int]
+    ID_FIELD_NUMBER: _ClassVar[int]
     OLDEST_MS_FIELD_NUMBER: _ClassVar[int]
     OPEN_FIELD_NUMBER: _ClassVar[int]
     PARKED_FIELD_NUMBER: _ClassVar[int]
     WAITING_FIELD_NUMBER: _ClassVar[int]
     dead_letters: int
+    id: int
     oldest_ms: int
     open: int
     parked: int
     waiting: int
-    def __init__(self, waiting: _Optional[int] = ..., open: _Optional[int] = ..., parked: _Optional[int] = ..., oldest_ms: _Optional[int] = ..., dead_letters: _Optional[int] = ...) -> None: ...
+    def __init__(self, waiting: _Optional[int] = ..., open: _Optional[int] = ..., parked: _Optional[int] = ..., oldest_ms: _Optional[int] = ..., dead_letters: _Optional[int] = ..., id: _Optional[int] = ...) -> None: ...
 
 class JobInfo(_message.Message):
     __slots__ = ["attempts", "due_us", "leased_us", "reason", "seq", "state", "time_us", "worker"]

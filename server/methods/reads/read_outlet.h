@@ -34,7 +34,7 @@ struct read_outlet {
 size_t read_outlet_share(uint64_t n);
 /* Sends the records in `shared`, or if that is NULL those in `own`, and the position. Uses several
  * replies if one would be too large. Empties `own`. The send queue is full with two replies of
- * share_bytes. Returns false if it is, if the call has ended, or if a quota holds further records. */
+ * share_bytes. Returns false if it is, if the call has ended, or if a quota holds it. */
 bool read_outlet_send(struct read_outlet *o, struct blob *shared, struct buffer *own,
                       size_t share_bytes);
 /* Returns true while the client has to receive earlier replies. */

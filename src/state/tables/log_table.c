@@ -65,9 +65,16 @@ void log_table_free(struct log_table *t) {
 
 /* ---- Figures */
 
+struct log_rates log_rates_of(const struct named_log *log, uint64_t now_ms) {
+    const struct log_sample *then = &log->observed.samples[0];
+    if (then->ms == 0) return (struct log_rates){0};
+    const uint64_t ms = now_ms > then->ms + 1000 ? now_ms - then->ms : 1000;
+    return (struct log_rates){((log->state.end.records - then->records) * 1000000 + ms - 1) / ms,
+                              ((log->state.end.bytes - then->bytes) * 1000000 + ms - 1) / ms};
+}
+
 void log_describe(const struct named_log *log, uint64_t now_ms, replog_log_info *info) {
     const struct log_state *s = &log->state;
-    const struct log_sample *then = &log->observed.samples[0];
     *info = (replog_log_info){
         .id = s->id,
         .settings = {.retain_ms = s->retain_ms, .retain_bytes = s->retain_bytes, .no_kv = s->no_kv},
@@ -83,10 +90,9 @@ void log_describe(const struct named_log *log, uint64_t now_ms, replog_log_info 
         const struct consumer *c = consumer_table_at(log->consumers, i);
         info->lost_consumers += log_has_lost(s, c) && !bookmark_has_name(c->name);
     }
-    if (then->ms == 0) return;
-    uint64_t ms = now_ms > then->ms + 1000 ? now_ms - then->ms : 1000;
-    info->records_per_s = ((s->end.records - then->records) * 1000 + ms - 1) / ms;
-    info->bytes_per_s = ((s->end.bytes - then->bytes) * 1000 + ms - 1) / ms;
+    const struct log_rates rates = log_rates_of(log, now_ms);
+    info->records_per_s = (rates.records + 999) / 1000;
+    info->bytes_per_s = (rates.bytes + 999) / 1000;
 }
 
 uint64_t log_slowest_seq(const struct named_log *log) {
