@@ -5,8 +5,8 @@
 #ifndef SERVER_CALL_ACCESS_H
 #define SERVER_CALL_ACCESS_H
 
-#include "server/call/access_rules.h"
-#include "server/call/grants.h"
+#include "server/rules/access_rules.h"
+#include "server/rules/grants.h"
 #include "server/call/state.h"
 #include "server/call/usage.h"
 

@@ -11,7 +11,7 @@
 #define SERVER_CALL_FORWARD_H
 
 #include "server/call/calls.h"
-#include "server/call/method.h"
+#include "server/rules/method.h"
 
 struct forwards;
 

@@ -2,7 +2,7 @@
 #ifndef SERVER_CALL_LIMITS_H
 #define SERVER_CALL_LIMITS_H
 
-#include "server/call/method.h"
+#include "server/rules/method.h"
 #include "server/call/state.h"
 
 /* Returns the limits for clients from the options. */

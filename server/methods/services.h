@@ -4,7 +4,7 @@
 #define SERVER_METHODS_SERVICES_H
 
 #include "replica/peer/methods.h"
-#include "server/call/method.h"
+#include "server/rules/method.h"
 #include "server/call/state.h"
 
 enum { N_SERVICES = 4 };

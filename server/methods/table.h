@@ -3,7 +3,7 @@
 #ifndef SERVER_METHODS_TABLE_H
 #define SERVER_METHODS_TABLE_H
 
-#include "server/call/method.h"
+#include "server/rules/method.h"
 
 /* Returns the row of a path such as "/replog.v1.Log/Append", or NULL if there is none. */
 const struct method *methods_find(const char *path);

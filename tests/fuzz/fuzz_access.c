@@ -1,11 +1,11 @@
-/* Tests the access file, and the decisions about callers (server/call/access_rules.c). Byte 0
+/* Tests the access file, and the decisions about callers (server/rules/access_rules.c). Byte 0
  * chooses the method, and whether the call was forwarded. Three strings follow, each terminated by
  * a NUL: the name and the units of a certificate, and the header authorization. The rest is the
  * file. */
 #include "fuzz.h"
 #include "record/topic_names.h"
-#include "server/call/access_rules.h"
-#include "server/call/grants.h"
+#include "server/rules/access_rules.h"
+#include "server/rules/grants.h"
 #include "server/methods/table.h"
 
 enum { FORWARDED = 0x40, TRUSTS_ANONYMOUS = 0x80 };

@@ -8,7 +8,7 @@
 #include <cmocka.h>
 
 #include "base/clock.h"
-#include "server/call/grants.h"
+#include "server/rules/grants.h"
 
 /* In the order of the table of logs, each with the topic of which it is a partition. */
 static const struct {

@@ -14,7 +14,7 @@
 #include "reflection.pb-c.h"
 #include "reflection_v1alpha.pb-c.h"
 #include "replog.pb-c.h"
-#include "server/call/access_rules.h"
+#include "server/rules/access_rules.h"
 #include "server/call/limits.h"
 #include "server/methods/table.h"
 

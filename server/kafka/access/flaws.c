@@ -4,7 +4,7 @@
 #include <strings.h>
 
 #include "record/topic_names.h"
-#include "server/call/access_name.h"
+#include "server/rules/access_name.h"
 #include "server/kafka/connections/request.h"
 #include "server/kafka/connections/rights.h"
 #include "server/kafka/topics/topics.h"

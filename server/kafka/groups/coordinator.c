@@ -11,7 +11,7 @@
 #include "base/error.h"
 #include "kafka/text.h"
 #include "replica/peer/log_change.h"
-#include "server/call/grants.h"
+#include "server/rules/grants.h"
 #include "server/kafka/connections/chore.h"
 #include "server/kafka/connections/request.h"
 #include "server/kafka/connections/rights.h"

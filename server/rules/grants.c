@@ -1,4 +1,4 @@
-#include "server/call/grants.h"
+#include "server/rules/grants.h"
 
 #include <ctype.h>
 #include <stdio.h>

@@ -1,9 +1,9 @@
 /* method.h: the properties of a gRPC method. The table of all methods is server/methods/table.c. */
-#ifndef SERVER_CALL_METHOD_H
-#define SERVER_CALL_METHOD_H
+#ifndef SERVER_RULES_METHOD_H
+#define SERVER_RULES_METHOD_H
 
 #include "rpc/rpc.h"
-#include "server/call/roles.h"
+#include "server/rules/roles.h"
 
 enum { METHODS_MAX = 80 }; /* limit of the rows of the table */
 

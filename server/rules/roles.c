@@ -1,4 +1,4 @@
-#include "server/call/roles.h"
+#include "server/rules/roles.h"
 
 #include <string.h>
 

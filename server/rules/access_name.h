@@ -1,6 +1,6 @@
 /* access_name.h: names of certificates as people write them into the access file. Thread-safe. */
-#ifndef SERVER_CALL_ACCESS_NAME_H
-#define SERVER_CALL_ACCESS_NAME_H
+#ifndef SERVER_RULES_ACCESS_NAME_H
+#define SERVER_RULES_ACCESS_NAME_H
 
 #include <stdbool.h>
 

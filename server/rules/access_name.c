@@ -1,4 +1,4 @@
-#include "server/call/access_name.h"
+#include "server/rules/access_name.h"
 
 #include <string.h>
 

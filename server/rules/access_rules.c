@@ -1,4 +1,4 @@
-#include "server/call/access_rules.h"
+#include "server/rules/access_rules.h"
 
 #include <ctype.h>
 #include <openssl/evp.h>
@@ -10,8 +10,8 @@
 #include "access/login_messages.h"
 #include "base/array.h"
 #include "base/error.h"
-#include "server/call/access_name.h"
-#include "server/call/grants.h"
+#include "server/rules/access_name.h"
+#include "server/rules/grants.h"
 #include "server/config/ini_file.h"
 
 /* Limits of requests that write nothing. A compressed message of 4 KiB can otherwise become 4 MiB,

@@ -10,13 +10,13 @@
  * it has '%' instead of ':'. A grant has '=' there while its name means partition 0 of a topic.
  *
  * Thread-safe. The functions that read a list accept any text. */
-#ifndef SERVER_CALL_GRANTS_H
-#define SERVER_CALL_GRANTS_H
+#ifndef SERVER_RULES_GRANTS_H
+#define SERVER_RULES_GRANTS_H
 
 #include "base/bytes.h"
 #include "replog/limits.h"
 #include "replog/status.h"
-#include "server/call/roles.h"
+#include "server/rules/roles.h"
 #include "server/config/ini_file.h"
 
 enum { GRANTS_BYTES = INI_LINE_BYTES + 1 }; /* of a list, with its NUL */

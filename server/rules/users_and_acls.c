@@ -1,4 +1,4 @@
-#include "server/call/users_and_acls.h"
+#include "server/rules/users_and_acls.h"
 
 #include <openssl/crypto.h>
 #include <stdio.h>
@@ -7,7 +7,7 @@
 #include "kafka/groups/group_record.h"
 #include "record/control_record.h"
 #include "record/topic_names.h"
-#include "server/call/grants.h"
+#include "server/rules/grants.h"
 
 /* ---- Users */
 

@@ -17,14 +17,14 @@
  * its users.
  *
  * The functions only read the rules, and are then thread-safe. */
-#ifndef SERVER_CALL_ACCESS_RULES_H
-#define SERVER_CALL_ACCESS_RULES_H
+#ifndef SERVER_RULES_ACCESS_RULES_H
+#define SERVER_RULES_ACCESS_RULES_H
 
 #include <stdint.h>
 
 #include "record/control_record.h"
 #include "rpc/rpc.h"
-#include "server/call/users_and_acls.h"
+#include "server/rules/users_and_acls.h"
 
 enum { ACCESS_MAX_RULES = 16384, ACCESS_HASH_BYTES = 32, ACCESS_CALLER_BYTES = RPC_NAME_BYTES + 8 };
 

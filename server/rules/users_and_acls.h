@@ -1,12 +1,12 @@
 /* users_and_acls.h: the users and ACLs as one member knows them, and what they permit on both
  * ports. A request is permitted if the access file or an ACL permits it, and no ACL denies it.
  * The functions are thread-safe, except for those that use `proof`. */
-#ifndef SERVER_CALL_USERS_AND_ACLS_H
-#define SERVER_CALL_USERS_AND_ACLS_H
+#ifndef SERVER_RULES_USERS_AND_ACLS_H
+#define SERVER_RULES_USERS_AND_ACLS_H
 
 #include "access/credential.h"
 #include "access/caller_acls.h"
-#include "server/call/method.h"
+#include "server/rules/method.h"
 
 struct users_and_acls {
     struct rights *rights;

@@ -1,6 +1,6 @@
 /* roles.h: what a caller may do. Thread-safe. */
-#ifndef SERVER_CALL_ROLES_H
-#define SERVER_CALL_ROLES_H
+#ifndef SERVER_RULES_ROLES_H
+#define SERVER_RULES_ROLES_H
 
 #include <stdbool.h>
 #include <stddef.h>
