@@ -318,15 +318,25 @@ static int compare_rows(const void *left, const void *right) {
     return order ? order : strcmp(a->client, b->client);
 }
 
-struct usage_row *usage_list(struct server *s, size_t *n) {
+struct usage_row *usage_list(struct server *s, const char *user, size_t *n) {
     struct usage *all = s->usage;
     const uint64_t now_ms = clock_mono_ms();
     *n = 0;
     mutex_lock(&all->lock);
-    struct usage_row *rows = calloc(all->n + 1, sizeof *rows);
-    for (struct account *a = TAILQ_FIRST(&all->by_age); rows && a; a = TAILQ_NEXT(a, of_age))
-        if (a->payers[QUOTA_OF_PAIR]) describe_locked(a, now_ms, &rows[(*n)++]);
+    struct account **listed = calloc(all->n + 1, sizeof(void *));
+    for (struct account *a = TAILQ_FIRST(&all->by_age); listed && a; a = TAILQ_NEXT(a, of_age))
+        if (a->payers[QUOTA_OF_PAIR] && (!user || strcmp(a->user.name, user) == 0))
+            listed[(*n)++] = ref(a);
     mutex_unlock(&all->lock);
+    struct usage_row *rows = listed ? calloc(*n + 1, sizeof *rows) : NULL;
+    for (size_t i = 0; i < *n; i++) { /* each new call needs the lock, so it is held only briefly */
+        mutex_lock(&all->lock);
+        if (rows) describe_locked(listed[i], now_ms, &rows[i]);
+        mutex_unlock(&all->lock);
+        unref(listed[i]);
+    }
+    free(listed);
+    if (!rows) *n = 0;
     if (rows) qsort(rows, *n, sizeof *rows, compare_rows);
     return rows;
 }

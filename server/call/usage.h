@@ -69,8 +69,8 @@ struct usage_row {
     double rates[USAGE_FIGURES]; /* for a second, as the mean of the last 5 to 10 s */
     struct quota_limit limits[QUOTA_KINDS];
 };
-/* Returns all callers, those with most bytes a second first, or NULL if out of memory. The caller
- * frees the rows. */
-struct usage_row *usage_list(struct server *s, size_t *n);
+/* Returns the callers of a user, or with NULL all, those with most bytes a second first. Returns
+ * NULL if out of memory. The caller frees the rows. */
+struct usage_row *usage_list(struct server *s, const char *user, size_t *n);
 
 #endif

@@ -51,7 +51,7 @@ void metrics_render_callers(struct server *s, struct buffer *out) {
          QUOTA_KINDS, 1000}};
     static const char *const kinds[QUOTA_KINDS] = {",kind=\"produce\"", ",kind=\"consume\""};
     size_t n;
-    struct usage_row *rows = usage_list(s, &n);
+    struct usage_row *rows = usage_list(s, NULL, &n);
     out->failed |= !rows;
     gauge(out, "callers", "Pairs of a user and a client id, in the last hour.", n);
     for (size_t f = 0; f < sizeof families / sizeof *families; f++) {

@@ -34,7 +34,7 @@ static struct inventory_caller caller_of(struct inventory *v, const struct usage
 
 replog_status inventory_add_callers(struct inventory *v, struct server *s, replog_error *err) {
     size_t n;
-    struct usage_row *rows = usage_list(s, &n);
+    struct usage_row *rows = usage_list(s, NULL, &n);
     v->callers.items = rows ? calloc(n + 1, sizeof *v->callers.items) : NULL;
     for (size_t i = 0; v->callers.items && i < n; i++)
         v->callers.items[v->callers.n++] = caller_of(v, &rows[i]);

@@ -248,6 +248,7 @@ static bool begin_next(struct connection *c) {
     const struct api *api = apis_find(c->sasl == SASL_BARE ? SASL_AUTHENTICATE_KEY : key, &i);
     if (api && (api->flags & API_OWN) && !c->tunnel) api = NULL;
     if (c->newest && !(api && (api->flags & API_OVERLAPS))) return false;
+    quotas_identify(c);
     if (api && quotas_hold(c, quotas_kind_of(api))) return false;
     if (api && (api->flags & API_OVERLAPS) && frames_awaits_arena(c)) return false;
     /* Small replies have no reservation, so they must not pile up. */

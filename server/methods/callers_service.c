@@ -29,11 +29,9 @@ static void on_request(struct rpc_call *call, const uint8_t *bytes, size_t size_
         return;
     }
     struct callers c = {.is_own_user = access_find_user(s, call, user) < ROLE_ADMIN};
-    struct usage_row *pairs = usage_list(s, &n);
+    struct usage_row *pairs = usage_list(s, c.is_own_user ? user : NULL, &n);
     c.rows = pairs ? calloc(n + 1, sizeof *c.rows) : NULL;
-    for (size_t i = 0; c.rows && i < n; i++)
-        if (!c.is_own_user || strcmp(pairs[i].user, user) == 0)
-            convert(&pairs[i], by_client, &c.rows[c.n++]);
+    for (size_t i = 0; c.rows && i < n; i++) convert(&pairs[i], by_client, &c.rows[c.n++]);
     free(pairs);
     callers_sum(&c);
     struct buffer out = {.failed = !c.rows};

@@ -57,7 +57,6 @@ class Caller(Logs):
 def kafka_caller(c, client="heavy"):
     k = connect(c)
     k.client = client
-    k.metadata()
     return k
 
 

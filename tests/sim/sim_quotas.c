@@ -197,9 +197,6 @@ static void flood_kafka_port(struct sim_tenant *t) {
     t->caller.client_id = FLOOD;
     sim_kafka_init(&k, t, SIM_ADMIN);
     while (floods(t) && sim_kafka_find_leader(&k)) {
-        /* The port learns the caller of a connection from its first request. */
-        if (!k.n_sent && !sim_kafka_call(&k, "ListGroups", &(struct kafka_list_groups_request){0}))
-            break;
         struct admitted a = begin_append(t->sim);
         if (sim_kafka_produce_one(&k, SIM_LASTING_TOPIC)) break;
         a.size_bytes = k.last_request_bytes;

@@ -68,17 +68,24 @@ static void charge(struct connection *c, enum quota_kind kind, size_t size_bytes
     usage_add(c->caller, USAGE_THROTTLED_MS + kind, wait_ms(c, kind));
 }
 
+void quotas_identify(struct connection *c) {
+    enum { CLIENT_ID_AT = 10 }; /* after the key, the version, the number and its own size */
+    if (c->tunnel || c->frame.size_bytes < CLIENT_ID_AT || connection_review(c, &(replog_error){0}))
+        return;
+    const int64_t n = kafka_get(c->frame.data + CLIENT_ID_AT - 2, 2);
+    const struct slice id = {c->frame.data + CLIENT_ID_AT,
+                             n > 0 ? min_u64((uint64_t)n, c->frame.size_bytes - CLIENT_ID_AT) : 0};
+    if (c->caller_version == c->client.version && usage_has_client(c->caller, id)) return;
+    quotas_forget(c);
+    usage_close(&c->caller);
+    c->caller = access_open_client(c->port->s, &c->client, id);
+    c->caller_version = c->client.version;
+}
+
 void quotas_begin(struct request *r) {
     struct connection *c = r->c;
     const enum quota_kind kind = quotas_kind_of(r->api);
     quotas_forget(c);
-    if (!c->tunnel && c->client.version &&
-        (c->caller_version != c->client.version ||
-         !usage_has_client(c->caller, r->header.client_id))) {
-        usage_close(&c->caller);
-        c->caller = access_open_client(r->s, &c->client, r->header.client_id);
-        c->caller_version = c->client.version;
-    }
     if (kind == QUOTA_KINDS) {
         if (!c->tunnel) usage_add(c->caller, USAGE_OTHER_REQUESTS, 1);
         return;

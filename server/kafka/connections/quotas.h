@@ -14,7 +14,9 @@
 bool quotas_hold(struct connection *c, enum quota_kind kind);
 /* Ends the wait for a share. */
 void quotas_forget(struct connection *c);
-/* Finds the caller of a decoded request, and counts it. */
+/* Finds the caller of the next frame, which is complete. */
+void quotas_identify(struct connection *c);
+/* Counts a decoded request. */
 void quotas_begin(struct request *r);
 /* Returns the limit for the records of a fetch. 0: it has waited for as long as a client permits,
  * and gets none. */
