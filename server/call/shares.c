@@ -4,10 +4,9 @@
 
 enum {
     CONTENDED_MS = 2000, /* the limit applies for this time after the append of another caller */
-    QUEUE_MS = 10,       /* the leader needs this long for the bytes in flight, beyond the links */
-    /* The rate depends on the limit. These keep a disk busy whose writes take longer than
-     * QUEUE_MS, and let each of many callers fill a batch. */
-    LEAST_QUEUE_BYTES = 1 << 20,
+    QUEUE_MS = 4,        /* the bytes in flight need this time, and twice that of a lone append */
+    /* The rate depends on the limit. These keep a busy leader from lowering both further. */
+    LEAST_QUEUE_BYTES = 256 << 10,
     LEAST_SHARE_BYTES = 64 << 10,
     AVERAGE_MS = 250
 };
@@ -93,7 +92,7 @@ void shares_leave(struct shares *all, struct share *share, uint64_t size_bytes) 
     mutex_unlock(&all->lock);
 }
 
-void shares_tick(struct shares *all, uint64_t now_ms, uint64_t all_bytes, uint64_t round_trip_ms) {
+void shares_tick(struct shares *all, uint64_t now_ms, uint64_t all_bytes, uint64_t lone_ms) {
     mutex_lock(&all->lock);
     const double passed_ms = (double)(now_ms - all->tick_ms);
     all->bytes_a_ms =
@@ -103,7 +102,7 @@ void shares_tick(struct shares *all, uint64_t now_ms, uint64_t all_bytes, uint64
     if (atomic_exchange(&all->is_contended, false)) all->contended_until_ms = now_ms + CONTENDED_MS;
     uint64_t n_heavy = 0;
     for (const struct share *s = LIST_FIRST(&all->waiting); s; s = LIST_NEXT(s, link)) n_heavy++;
-    uint64_t queue_bytes = (uint64_t)(all->bytes_a_ms * (double)(QUEUE_MS + 2 * round_trip_ms));
+    uint64_t queue_bytes = (uint64_t)(all->bytes_a_ms * (double)(QUEUE_MS + 2 * lone_ms));
     queue_bytes = min_u64(max_u64(queue_bytes, LEAST_QUEUE_BYTES), all_bytes / 4 * 3);
     all->limit_bytes = now_ms < all->contended_until_ms
                            ? max_u64(queue_bytes / max_u64(n_heavy, 1), LEAST_SHARE_BYTES)

@@ -57,7 +57,8 @@ void shares_forget(struct shares *all, struct share_waiter *waiter);
 /* Both count an append, from its submission to its answer. */
 void shares_enter(struct shares *all, struct share *share, uint64_t size_bytes);
 void shares_leave(struct shares *all, struct share *share, uint64_t size_bytes);
-/* Renews the limit. all_bytes may be in flight for all callers together. */
-void shares_tick(struct shares *all, uint64_t now_ms, uint64_t all_bytes, uint64_t round_trip_ms);
+/* Renews the limit. all_bytes may be in flight for all callers together. The disks and the
+ * links need about lone_ms for a single small append. */
+void shares_tick(struct shares *all, uint64_t now_ms, uint64_t all_bytes, uint64_t lone_ms);
 
 #endif

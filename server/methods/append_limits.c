@@ -80,7 +80,18 @@ static void follow_links(struct server *s) {
     atomic_store(&s->appends->gate.limit, bytes < most / 3 ? 3 * bytes : most);
 }
 
-static uint64_t longest_round_trip_ms(struct server *s) {
+/* Returns the time of the quickest hundredth of all syncs. Those of large writes take longer. */
+static uint64_t quick_sync_us(const struct stats_histogram *syncs) {
+    uint64_t n_all = 0;
+    unsigned i = 0;
+    for (unsigned k = 0; k < STATS_BUCKETS; k++) n_all += stats_get(&syncs->buckets[k]);
+    for (uint64_t n = 0;
+         i + 2 < STATS_BUCKETS && (n += stats_get(&syncs->buckets[i])) < n_all / 100;)
+        i++;
+    return stats_bound_us(i);
+}
+
+static uint64_t lone_append_ms(struct server *s) {
     uint64_t longest_us = 0;
     if (!usage_shares(s)->limit_bytes) return 0; /* saves a lone caller the work */
     struct replica_view view;
@@ -88,14 +99,14 @@ static uint64_t longest_round_trip_ms(struct server *s) {
     for (unsigned i = 0; i < view.n_peers; i++)
         longest_us =
             max_u64(longest_us, inspect_round_trip_us(s->replica, view.peers[i].incarnation));
-    return longest_us / 1000;
+    return (longest_us + quick_sync_us(&replica_stats(s->replica)->sync)) / 1000;
 }
 
 void appends_tick(struct server *s) {
     struct appends *all = s->appends;
     if (!all) return;
     follow_links(s);
-    shares_tick(usage_shares(s), clock_mono_ms(), all->gate.limit, longest_round_trip_ms(s));
+    shares_tick(usage_shares(s), clock_mono_ms(), all->gate.limit, lone_append_ms(s));
     const struct replica_stats *stats = replica_stats(s->replica);
     struct pace_sample sample = {.now_ns = clock_mono_ns(),
                                  .cost = stats_get(&stats->store_cost),

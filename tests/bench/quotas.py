@@ -17,17 +17,20 @@ QUOTA_MIB = 10
 FLOOD = ("--clients", 50, "--inflight", 4, "--batch", 100)
 ALONE = "p99 of a light producer alone, ms"
 FAIR = "beside a flood of 50 connections, against alone"
-BOUND = f"the same, if the flood has a quota of {QUOTA_MIB} MiB/s"
-KEPT = "rate of the flood beside the light producer, against alone"
+UNSHARED = "the same, if both have one client id, and so one share"
+BOUND = f"beside that flood with a quota of {QUOTA_MIB} MiB/s, against alone"
+STEADY = f"beside one client that sends {QUOTA_MIB} MiB/s by itself, against alone"
+KEPT = "rate of the flood with two shares, against one"
 RATES = {1: "rate of 1 connection, against its quota", 100: "the same for 100 connections"}
 UNBOUND = "single appends with 10,000 quotas that do not bind, against none"
-ROWS = (ALONE, FAIR, BOUND, KEPT, *RATES.values(), UNBOUND)
+ROWS = (ALONE, FAIR, UNSHARED, KEPT, BOUND, STEADY, *RATES.values(), UNBOUND)
 
 
 def begin(s: brokers.Replog, port: str, client: str, seconds: float, *args: object) -> Load:
     words = ("--client-id", client, "--seconds", max(round(seconds * s.o.scale), 1), *args)
     own = ("--log", s.first_log(), "bench", "--dir", s.members.directory, *words)
-    return s.members.begin(client, s.command(*words) if port == KAFKA else s.members.program(*own))
+    return s.members.begin("flood" if "--batch" in args else "single",
+                           s.command(*words) if port == KAFKA else s.members.program(*own))
 
 
 def run(s: brokers.Replog, port: str, client: str, seconds: float, *args: object) -> Report:
@@ -58,21 +61,20 @@ def set_many(s: brokers.Replog, removes: bool) -> None:
 
 
 def neighbours(s: brokers.Replog, port: str) -> Iterator[tuple[str, float]]:
-    def beside() -> tuple[float, float]:
+    def beside(client: str, *args: object) -> tuple[float, float]:
+        s.members.rest()
         brokers.new_topic(s)
-        flood = begin(s, port, "flood", 12, *FLOOD, "--warmup", 3)
+        flood = begin(s, port, client, 10, *args, "--warmup", 3)
         return light_ms(s, port) / alone_ms, flood.finish(400)["records_per_s"]
 
     brokers.new_topic(s)
     alone_ms = light_ms(s, port)
     yield ALONE, alone_ms
+    yield STEADY, beside("flood", "--rate", 100, "--batch", 1, "--size", QUOTA_MIB * MIB // 100)[0]
     with quota(s, "--client", "flood"):
-        yield BOUND, beside()[0]
-    times, rate = beside()
-    yield FAIR, times
-    s.members.rest()
-    brokers.new_topic(s)
-    yield KEPT, rate / run(s, port, "flood", 12, *FLOOD, "--warmup", 3)["records_per_s"]
+        yield BOUND, beside("flood", *FLOOD)[0]
+    fair, unshared = beside("flood", *FLOOD), beside("light", *FLOOD)
+    yield from ((FAIR, fair[0]), (UNSHARED, unshared[0]), (KEPT, fair[1] / unshared[1]))
 
 
 def limits(s: brokers.Replog, port: str) -> Iterator[tuple[str, float]]:

@@ -50,9 +50,9 @@ static void send_all(struct stream *s) {
 }
 
 /* The leader answers two appends in a millisecond. Only the last 5 s count. */
-static void run(uint64_t round_trip_ms) {
+static void run(uint64_t lone_ms) {
     for (uint64_t ms = 1; ms <= 10000; ms++) {
-        if (ms % TICK_MS == 0) shares_tick(&all, ms, ALL_BYTES, round_trip_ms);
+        if (ms % TICK_MS == 0) shares_tick(&all, ms, ALL_BYTES, lone_ms);
         for (size_t i = 0; i < N_STREAMS; i++) {
             send_all(&streams[(i + ms) % N_STREAMS]);
             if (ms == 5000) streams[i].n_sent = longest = 0;
@@ -69,7 +69,7 @@ static void callers_get_equal_shares_of_a_short_queue(void **state) {
     run(0);
     assert_in_range(streams[0].n_sent, 4500, 5500);
     for (size_t i = 1; i < N_STREAMS; i++) assert_in_range(streams[i].n_sent, 35, 50);
-    assert_in_range(longest, 15, 45);
+    assert_in_range(longest, 6, 20);
 }
 
 static void long_links_and_a_lone_caller_get_a_long_queue(void **state) {
