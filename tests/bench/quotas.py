@@ -3,6 +3,7 @@
 import argparse
 import contextlib
 import struct
+import time
 from collections.abc import Iterator
 
 import brokers
@@ -64,8 +65,11 @@ def neighbours(s: brokers.Replog, port: str) -> Iterator[tuple[str, float]]:
     def beside(client: str, *args: object) -> tuple[float, float]:
         s.members.rest()
         brokers.new_topic(s)
-        flood = begin(s, port, client, 10, *args, "--warmup", 3)
-        return light_ms(s, port) / alone_ms, flood.finish(400)["records_per_s"]
+        flood, began = begin(s, port, client, 3000, *args), time.monotonic()
+        times = light_ms(s, port) / alone_ms
+        flood.check()
+        s.members.group.stop(flood.process)
+        return times, s.held() / (time.monotonic() - began)
 
     brokers.new_topic(s)
     alone_ms = light_ms(s, port)
