@@ -9,8 +9,9 @@
 #include "wire/work.h"
 
 enum {
-    UNARY_MS = 5000, /* limit of the wait of a call that consumes */
-    STREAM_MS = 1000 /* the same for a stream, whose handler paces the later replies */
+    EARLY_MS = 60000, /* a call that consumes is refused if it would be further before its turn */
+    UNARY_MS = 5000,  /* limit of the wait of a call that consumes */
+    STREAM_MS = 1000  /* the same for a stream, whose handler paces the later replies */
 };
 
 static enum quota_kind kind_of(const struct method *method) {
@@ -55,22 +56,31 @@ struct turn throttle_count(struct call_context *p, size_t size_bytes) {
     return (struct turn){0};
 }
 
-/* Returns true, after ending the call, if a unary append would miss its deadline in the queue. */
+/* Returns the time by which a call must have its turn; 0: any. */
+static uint64_t find_latest_ms(const struct call_context *p, enum quota_kind kind) {
+    if (kind == QUOTA_CONSUME) return clock_mono_ms() + EARLY_MS;
+    const uint64_t deadline_ms = server_deadline_ms(p->call);
+    return deadline_ms ? max_u64(deadline_ms, THROTTLE_MARGIN_MS + 1) - THROTTLE_MARGIN_MS : 0;
+}
+
+/* Returns true, after ending the call, if its turn would be too late. */
 static bool refuses(struct call_context *p) {
-    if (p->entry->is_stream || kind_of(p->entry->method) != QUOTA_PRODUCE) return false;
-    const struct turn turn = usage_peek(p->throttle.caller, QUOTA_PRODUCE);
-    const uint64_t deadline_ms = turn.begin_ms ? server_deadline_ms(p->call) : 0;
-    if (!deadline_ms || turn.begin_ms + THROTTLE_MARGIN_MS < deadline_ms) return false;
+    const enum quota_kind kind = kind_of(p->entry->method);
+    if (p->entry->is_stream || kind == QUOTA_KINDS || (p->entry->method->flags & METHOD_WORKS))
+        return false;
+    const struct turn turn = usage_peek(p->throttle.caller, kind);
+    const uint64_t latest_ms = turn.begin_ms ? find_latest_ms(p, kind) : 0;
+    if (!latest_ms || turn.begin_ms < latest_ms) return false;
     char text[200];
     (void)snprintf(text, sizeof text,
-                   "the caller's quota of %llu bytes a second would hold this append beyond its "
-                   "deadline: allow more time, or see 'replog quota list'",
+                   "the caller's quota of %llu bytes a second would hold this call for too long: "
+                   "retry later, or see 'replog quota list'",
                    (unsigned long long)turn.rate);
     server_fail(p->call,
                 &(struct failure){.status = REPLOG_RESOURCE_EXHAUSTED,
                                   .text = text,
                                   .outcome = REPLOG_OUTCOME_NOT_APPLIED},
-                true);
+                p->entry->needs_leader);
     return true;
 }
 
@@ -97,9 +107,9 @@ void throttle_report(struct rpc_call *call, uint64_t wait_ms) {
     buffer_free(&out);
 }
 
-static void keep_request(struct call_context *p) {
+static void keep_request(struct call_context *p, enum rpc_aside kind) {
     p->throttle.is_paid = true;
-    rpc_set_aside(p->call);
+    rpc_set_aside(p->call, kind);
     rpc_pause(p->call);
     (void)rpc_keep_if_paused(p->call);
 }
@@ -107,7 +117,7 @@ static void keep_request(struct call_context *p) {
 static void await_turn(struct call_context *p) {
     struct forwards *f = p->entry->s->forwards;
     struct throttle *t = &p->throttle;
-    keep_request(p);
+    keep_request(p, RPC_ASIDE_LONG);
     t->counted_ms = clock_mono_ms();
     if (p->entry->is_stream)
         throttle_report(p->call, max_u64(t->end_ms, t->counted_ms + 1) - t->counted_ms);
@@ -136,7 +146,7 @@ enum throttled throttle_request(struct call_context *p, struct slice request) {
     t->has_share = p->entry->is_append && !t->has_share &&
                    !shares_admit(shares, t->caller.share, request.size_bytes);
     if (!t->has_share) return THROTTLE_PASSES;
-    keep_request(p);
+    keep_request(p, RPC_ASIDE_OFTEN);
     t->waiter.resume = resume;
     shares_wait(shares, t->caller.share, &t->waiter, request.size_bytes);
     return THROTTLE_HOLDS;

@@ -3,6 +3,7 @@
  *
  * An append waits until the earlier bytes of its quota have had their time. The size of a reply is
  * known only afterwards, so a call that consumes waits for earlier replies, and only for some time.
+ * It is refused if these are more than a minute ahead of the quota.
  * A held request stays in its call, whose memory is set aside (rpc.h). */
 #ifndef SERVER_CALL_THROTTLE_H
 #define SERVER_CALL_THROTTLE_H

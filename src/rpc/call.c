@@ -442,7 +442,7 @@ void rpc_resume(struct rpc_call *call) {
     struct rpc_conn *conn = call->conn;
     mutex_lock(&conn->mu);
     uint32_t before = atomic_load(&call->paused);
-    if (before > 0) atomic_store(&call->paused, before - 1);
+    if (before > 0) before = atomic_fetch_sub(&call->paused, 1); /* rpc_pause takes no lock */
     if (before == 1 && call->stalled && conn->state != CONN_DEAD) {
         call->stalled = false;
         conn_add_ready(conn, call, READY_RESUME);

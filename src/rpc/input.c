@@ -21,8 +21,10 @@ enum {
     PENDING_STEP_BYTES = 1 << 20, /* a buffer doubles up to this size, and then grows by it */
     PENDING_FIRST_BYTES = 512,
     ARRIVING_MS = 50,
-    LARGE_BYTES = 4160 << 10,            /* a larger message is a large one */
-    LARGE_TIMES = 4,                     /* their limit, as a multiple of max_total */
+    LARGE_BYTES = 4160 << 10, /* a larger message is a large one */
+    LARGE_TIMES = 4,          /* their limit, as a multiple of max_total */
+    LONG_ASIDE_TIMES = 8,     /* likewise for the calls that are set aside */
+    ASIDE_TIMES = 10,
     CONNECTION_RESERVE_BYTES = 64 * 1024 /* available to each connection, even if the total limit is
                                             reached */
 };
@@ -66,17 +68,21 @@ static void budget_give_back(struct rpc_call *call, size_t less) {
     pool_change(call->conn->limits.pool, before, before - less);
 }
 
+static bool take_aside(struct rpc_call *call, size_t more) {
+    const struct rpc_conn_limits *limits = &call->conn->limits;
+    const uint64_t times = call->aside == RPC_ASIDE_LONG ? LONG_ASIDE_TIMES : ASIDE_TIMES;
+    if (atomic_fetch_add(&limits->aside->bytes, more) + more <= times * limits->max_total)
+        return true;
+    atomic_fetch_sub(&limits->aside->bytes, more);
+    return false;
+}
+
 /* Reserves `more` bytes of the memory limits of the connection and the server. Returns false, and
  * reserves nothing, if a limit would be exceeded. */
 static bool budget_take(struct rpc_call *call, size_t more) {
     struct rpc_conn *conn = call->conn;
     const struct rpc_conn_limits *limits = &conn->limits;
-    if (call->is_aside) {
-        bool fits =
-            atomic_fetch_add(&limits->aside->bytes, more) + more <= ASIDE_TIMES * limits->max_total;
-        if (!fits) budget_give_back(call, more);
-        return fits;
-    }
+    if (call->is_aside) return take_aside(call, more);
     if (atomic_load(&conn->buffered) + more > limits->max_bytes) return false;
     uint64_t before = atomic_fetch_add(&conn->buffered, more);
     if (change_limited(limits->pool, before, before + more) > limits->max_total) {
@@ -123,9 +129,9 @@ static void uncount_pending(struct rpc_call *call) {
     call->large_bytes = 0;
 }
 
-void rpc_set_aside(struct rpc_call *call) {
+void rpc_set_aside(struct rpc_call *call, enum rpc_aside kind) {
     struct rpc_conn *conn = call->conn;
-    if (atomic_exchange(&call->goes_aside, true)) return;
+    if (call->aside >= kind || atomic_exchange(&call->aside, kind)) return;
     mutex_lock(&conn->mu);
     if (call->stalled && conn->state != CONN_DEAD) {
         conn_add_ready(conn, call, READY_RESUME);
@@ -134,11 +140,13 @@ void rpc_set_aside(struct rpc_call *call) {
     mutex_unlock(&conn->mu);
 }
 
-static void follow_aside(struct rpc_call *call) {
-    if (call->is_aside || !atomic_load_explicit(&call->goes_aside, memory_order_relaxed)) return;
+/* Returns false if the pending bytes have no room there. */
+static bool follow_aside(struct rpc_call *call) {
+    if (call->is_aside || !atomic_load_explicit(&call->aside, memory_order_relaxed)) return true;
+    if (call->pending_capacity && !take_aside(call, call->pending_capacity)) return false;
     uncount_pending(call);
     call->is_aside = true;
-    atomic_fetch_add(&call->conn->limits.aside->bytes, call->pending_capacity);
+    return true;
 }
 
 void input_drop(struct rpc_call *call) {
@@ -158,7 +166,7 @@ static void compact_pending(struct rpc_call *call) {
 /* Copies bytes to `pending`. Returns RESOURCE_EXHAUSTED if a memory limit would be exceeded, and
  * UNAVAILABLE if out of memory. */
 static replog_status append_pending(struct rpc_call *call, const uint8_t *data, size_t n) {
-    follow_aside(call);
+    if (!follow_aside(call)) return REPLOG_RESOURCE_EXHAUSTED;
     size_t need = pending_bytes(call) + n;
     if (call->pending_size + n > call->pending_capacity) compact_pending(call);
     if (need > call->pending_capacity) {
@@ -370,7 +378,7 @@ static void report_arriving(struct rpc_call *call) {
 }
 
 static void give_back(struct rpc_call *call) {
-    follow_aside(call);
+    if (!follow_aside(call)) fail_for_room(call, REPLOG_RESOURCE_EXHAUSTED);
     size_t keep = call->blocked && !atomic_load(&call->drop_input) ? pending_bytes(call) : 0;
     if (call->held_bytes <= keep) return;
     call->credit_bytes += call->held_bytes - keep;

@@ -168,9 +168,11 @@ void rpc_resume(struct rpc_call *call);
 /* Returns true if the call is paused. The present message then counts as undelivered, and arrives
  * again after rpc_resume. Only for the handler `message` of a server. */
 bool rpc_keep_if_paused(struct rpc_call *call);
-/* Declares that a call may stay paused for long. Its undelivered messages then share a limit with
- * other such calls, and take no memory of the rest. Only for a server. */
-void rpc_set_aside(struct rpc_call *call);
+/* Declares that a call may be paused often, or for long. Its undelivered messages then share a limit
+ * with other such calls, and take no memory of the rest. Beyond that limit, the call fails. The
+ * long ones leave some of it to the others. Only for a server. */
+enum rpc_aside { RPC_ASIDE_OFTEN = 1, RPC_ASIDE_LONG };
+void rpc_set_aside(struct rpc_call *call, enum rpc_aside kind);
 
 /* ---- Server --------------------------------------------------------------------------------- */
 
@@ -357,7 +359,7 @@ struct rpc_call *rpc_start(struct rpc_channel *channel, const char *path, uint32
 struct rpc_header {
     const char *name, *value;
 };
-enum { RPC_MAX_HEADERS = 8 };
+enum { RPC_MAX_HEADERS = 10 };
 /* Does the same with n entries of metadata, at most RPC_MAX_HEADERS. They are copied. */
 struct rpc_call *rpc_start_with(struct rpc_channel *channel, const char *path, uint32_t timeout_ms,
                                 const struct rpc_handlers *handlers, void *user,

@@ -35,13 +35,12 @@
 #include "rpc/net/transport.h"
 
 enum {
-    METADATA_MAX = 9, /* limit of stored headers of one call */
-    LINGER_MS = 500,  /* time for the peer to hang up after the last call of a drained connection */
+    METADATA_MAX = RPC_MAX_HEADERS + 2, /* limit of stored headers of one call */
+    LINGER_MS = 500, /* time for the peer to hang up after the last call of a drained connection */
     /* The flow-control window of a stream. That of a client shrinks if undelivered bytes use more
      * than this part of their limit. */
     WINDOW_MAX_BYTES = 4 * 1024 * 1024,
     WINDOW_MIN_BYTES = 64 * 1024,
-    ASIDE_TIMES = 8, /* the limit of the calls that are set aside, as a multiple of max_total */
     WINDOW_SHRINKS_AT = 4,
     FLOOD_BURST = 10000,
     FLOOD_PER_S = 2000 /* limits of useless frames: see session_take_token */
@@ -292,9 +291,9 @@ struct rpc_call {
     atomic_bool hides_metadata;
     void *_Atomic attached; /* passed to `release` with the call */
     void (*release)(void *memory);
-    atomic_bool goes_aside;      /* see rpc_set_aside */
-    bool is_aside;               /* the thread that delivers has seen that */
-    struct rpc_call *visit_next; /* for rpc_server_each_call */
+    _Atomic enum rpc_aside aside; /* see rpc_set_aside; 0: none */
+    bool is_aside;                /* the thread that delivers has seen that */
+    struct rpc_call *visit_next;  /* for rpc_server_each_call */
 
     /* Read by all threads. */
     _Atomic bool open;       /* rpc_send and rpc_finish have an effect */

@@ -2,6 +2,7 @@
 
 import concurrent.futures
 import contextlib
+import pathlib
 import random
 import time
 
@@ -15,7 +16,7 @@ from harness import check, equal, wait
 from kafka_clusters import connect, kafka_cluster
 from kafka_wire import Record, batch
 from named_logs import Logs
-from stock_grpc import T, fails, tls_channel, trailers_of
+from stock_grpc import T, fails, grpc, tls_channel, trailers_of
 
 KB, BURST_S = 1000, 0.5
 
@@ -202,6 +203,54 @@ def test_a_fetch_that_would_wait_for_long_gets_an_empty_reply(t):
     throttled, ((_, ((_, error, end, *_, data),)),) = k.send(
         wire.FETCH, 5, wire.fetch_body("a", {0: 1})).receive("i[s[ihqqq[qq]y]]")
     equal((error, end, data or b"", throttled > 30_000), (0, 60, b"", True), "the second reply")
+
+
+def test_short_deadlines_do_not_escape_a_quota(t):
+    c = filled(t)
+    set_quota(c, "--client", "heavy", "--consume", KB)
+    caller, n_replies = Caller(t, c[1]), 0
+    caller.timeout = 0.2
+    while True:
+        try:
+            caller("Get", log="a", key=b"k00")
+            n_replies += 1
+        except grpc.RpcError as e:
+            if e.code().name == "RESOURCE_EXHAUSTED":
+                break
+        check(n_replies < 30, "a minute of the quota is 6 replies")
+    caller.timeout = T
+    for name in ("Read", "Scan"):
+        fails(lambda: caller.open(name, log="a"), "RESOURCE_EXHAUSTED", "quota")
+
+
+@pytest.mark.long
+def test_the_memory_of_held_calls_is_bounded(t):
+    c = t.cluster(1)
+    Logs(t, c[1]).create("a")
+    set_quota(c, "--client", "heavy", "--produce", KB)
+    heavy, calls = Caller(t, c[1]), []
+    heavy.timeout, request = None, heavy.stub.batch([(b"", b"v" * 1000 * KB)] * 3, log="a")
+    for _ in range(300):
+        calls.append(heavy.stream("Append", request))
+        time.sleep(0.03)
+    check(c[1].memory_kib() < 650 << 10, f"the member has {c[1].memory_kib()} KiB")
+    check(50 < sum(not call.done() for call in calls) < 100, "256 MiB of calls are held")
+    equal(len(list(Caller(t, c[1], "light").pour(3, 1000 * KB))), 3, "the appends of a neighbour")
+
+
+def test_a_forwarded_call_may_have_every_header(t):
+    keys = Certificates(t).for_cluster()
+    keys.tls("client", "ann", "--role", "logs").ok()
+    (access := pathlib.Path(t.dir, "access.conf")).write_text("[logs]\nann = admin ann/*\n")
+    c = t.cluster(3, ["--access", str(access)], calm=True, tls=keys)
+    c.cli("acl", "add", "ann", "--operation", "read", "--topic", "other").ok()
+    c.wait_equal()
+    channel = tls_channel(keys, c.others(c.leader())[0], "ann")
+    headers = {"awaited": "1", "large": "yes", "stored-names": "yes", "throttle": "yes",
+               "quiet": "yes", "bundles": "1", "forward": "brief"}
+    caller = Caller(t, channel=channel, **headers)
+    method = channel.unary_unary("/replog.v1.Admin/Kafka")
+    method(caller.pb.KafkaRequest(api_key=16).SerializeToString(), T, caller.headers)
 
 
 def test_a_throttled_worker_renews_and_finishes_its_jobs_but_takes_none(t):
