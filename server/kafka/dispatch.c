@@ -299,6 +299,7 @@ static uint64_t check_end(struct connection *c) {
     if (c->now_ms >= end_ms || (has_no_work && c->has_ended && !frames_is_complete(c)))
         connection_drop(c, NULL);
     if (has_no_work && !c->n_size) end_ms = min_u64(end_ms, waking_check(c));
+    end_ms = min_u64(end_ms, quotas_count_wait(c));
     if (c->held_ms) end_ms = min_u64(end_ms, c->held_ms);
     if (is_muted(c)) return min_u64(end_ms, c->muted_ms);
     return c->newest && c->newest->due_ms ? min_u64(end_ms, c->newest->due_ms) : end_ms;

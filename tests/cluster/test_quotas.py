@@ -4,6 +4,7 @@ import concurrent.futures
 import contextlib
 import pathlib
 import random
+import subprocess
 import time
 
 import pytest
@@ -12,8 +13,8 @@ import clients
 import flows
 import kafka_wire as wire
 from certificates import Certificates
-from harness import check, equal, wait
-from kafka_clusters import connect, kafka_cluster
+from harness import check, equal, spawn, wait
+from kafka_clusters import connect, kafka_cluster, kcat_command
 from kafka_wire import Record, batch
 from named_logs import Logs
 from stock_grpc import T, fails, grpc, tls_channel, trailers_of
@@ -84,6 +85,25 @@ def test_a_producer_waits_for_the_time_in_its_reply_and_for_nothing_else(t):
     equal(connect(c).offset("a"), (0, 2), "the end while a request is held")
     c.cli("quota", "delete", "--client", "heavy").ok()
     equal(throttle_ms(k), 0, "the time without a quota")
+
+
+@pytest.mark.long
+@pytest.mark.timeout(200)
+def test_a_low_quota_causes_no_duplicates_without_idempotence(t):
+    """librdkafka repeats a request after 60 s without an answer."""
+    c = kafka_cluster(t)
+    connect(c).create("a")
+    set_quota(c, "--client", "rdkafka", "--produce", 10 * KB)
+    values = [b"%04d" % i + b"." * 996 for i in range(5000)]
+    (path := pathlib.Path(t.dir, "lines")).write_bytes(b"\n".join(values) + b"\n")
+    producer = spawn(kcat_command(c, "-P", "-E", "-t", "a", "-l", path))
+    time.sleep(70)
+    (caller,) = [row for row in c.cli("top", "--by", "client", "--count", 1).ok().json[0]["callers"]
+                 if row["name"] == "rdkafka"]
+    check(0 < caller["produce"]["throttled_ms_per_s"] < 2000, f"top shows the wait: {caller}")
+    c.cli("quota", "delete", "--client", "rdkafka").ok()
+    equal(producer.wait(60), 0, "the status of kcat")
+    equal(sorted(r.value for r in connect(c).read("a")), values, "the records")
 
 
 def test_reconnecting_gains_nothing(t):
@@ -203,6 +223,32 @@ def test_a_fetch_that_would_wait_for_long_gets_an_empty_reply(t):
     throttled, ((_, ((_, error, end, *_, data),)),) = k.send(
         wire.FETCH, 5, wire.fetch_body("a", {0: 1})).receive("i[s[ihqqq[qq]y]]")
     equal((error, end, data or b"", throttled > 30_000), (0, 60, b"", True), "the second reply")
+
+
+def test_commands_outlast_their_timeouts_and_obey_a_quota(t):
+    c = filled(t)
+    set_quota(c, "--default-client", "--produce", 20 * KB, "--consume", 60 * KB)
+    lines = "".join(f"k{i}\t{'v' * 90 * KB}\n" for i in range(2)).encode()
+    c.cli("log", "create", "b").ok()
+    commands = {"import": ("--log", "b", "append", "--file", "-", "--batch", 1),
+                "consume": ("topic", "consume", "a")}
+
+    def run(name):
+        with lasting(3.5):
+            c.cli("--client-id", name, *commands[name], stdin=lines, call_ms=3000).ok()
+
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        list(pool.map(run, commands))
+
+
+def test_a_signal_ends_a_held_read(t):
+    c = filled(t)
+    set_quota(c, "--client", "heavy", "--consume", 100)
+    reader = spawn([t.replog, "-e", c.endpoints, "--client-id", "heavy", "--log", "a", "read"],
+                   stdout=subprocess.PIPE, stderr=subprocess.PIPE)
+    reader.stdout.read(1)
+    reader.terminate()
+    check(b"interrupted" in reader.communicate(timeout=T)[1], "the read reports its end")
 
 
 def test_short_deadlines_do_not_escape_a_quota(t):

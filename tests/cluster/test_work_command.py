@@ -106,8 +106,8 @@ def test_failing_jobs_are_parked_listed_retried_and_skipped(t: Test) -> None:
           "the messages")
     plain, shared = c.cli("consumer", "list").ok().json
     equal({name: shared[name] for name in shared.keys() - plain.keys()},
-          dict(shared=True, ordered=True, lease_ms=120000, attempts=1, waiting=0, open=0, parked=2,
-               oldest_ms=0), "the further fields")
+          dict(id=shared["id"], shared=True, ordered=True, lease_ms=120000, attempts=1, waiting=0,
+               open=0, parked=2, oldest_ms=0), "the further fields")
     check(re.match(rf"{first}\tparked\t1 attempt\t20.*Z\n{second}\t",
                    (got := run(c, "consumer jobs w").ok()).out.decode()), got)
     equal(c.cli("consumer", "skip", "w", first).ok().json, [{"name": "w", "skipped": first}],

@@ -134,6 +134,10 @@ static int check_names(const struct rates *o) {
     for (enum side p = USER; p < PARTS; p++)
         if (slice_is(o->parts[p].name, "*") || slice_is(o->parts[p].name, DEFAULT))
             return cli_usage(NULL, "a quota has no patterns: use --default-%s", part_names[p]);
+    if (slice_is(user, "anonymous"))
+        return cli_usage(NULL, "a caller without credentials is the user " QUOTA_ANONYMOUS);
+    if (slice_is(o->parts[CLIENT].name, "-"))
+        return cli_usage(NULL, "callers without a client id need --user or --default-client");
     if (user.data && (!user.size_bytes ||
                       password_plain_name((const char *)user.data).size_bytes != user.size_bytes))
         return cli_usage(NULL, "--user needs a name, without User: and without spaces around it");
@@ -305,11 +309,14 @@ static int run(struct cli *cli, struct kafka_caller *k, enum verb verb, const st
 
 int cmd_quota(struct cli *cli, int argc, char **argv) {
     static const char *const names[] = {"set", "list", "delete", "apply"};
+    const char *const own_id = cli->client_id;
     struct rates o = {0};
     bool is_sure = false;
     if (verb_is_wrong(argv[1], VERBS) || !take_options(cli, argc, argv, &o, &is_sure))
         return CLI_USAGE;
     if (cli->help) return CLI_DONE;
+    if (cli->client_id != own_id)
+        return cli_usage(NULL, "--client-id names this command itself: a quota needs --client");
     int verb = verb_find(argv[optind], VERBS), n = argc - optind - 1;
     if (verb < 0) return CLI_USAGE;
     if (verb == APPLY && (!is_sure || has_who(&o) || has_rate(&o)))

@@ -96,7 +96,7 @@ void top_callers_text(struct buffer *b, const struct top_callers *c) {
     if (c->sum.is_own_user) buffer_printf(b, "Shown    only your user; the role admin shows all\n");
     for (size_t i = 0; i < c->sum.n * CALLERS_FLOWS; i++)
         has_mark |= is_marked(c, &c->sum.rows[i / CALLERS_FLOWS].flows[i % CALLERS_FLOWS]);
-    buffer_printf(b, "Figures  for one second%s\n\n",
+    buffer_printf(b, "Figures  a second, over the last 5 to 10 s%s\n\n",
                   !has_mark      ? ""
                   : c->by_client ? "; * marks the quota of its busiest user"
                                  : "; * marks the quota of its busiest client id");

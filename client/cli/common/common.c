@@ -265,6 +265,7 @@ replog_status cli_open_client(const struct cli *cli, const replog_client_options
     const replog_client_options o = cli_client_options(cli, options);
     replog_status status = replog_client_open(cli->endpoints, &o, client, err);
     if (!status) replog_client_take_large(*client);
+    if (!status) client_watch_interrupts(*client, cli_interrupted);
     if (!status && cli->uses_stored_names) client_use_stored_names(*client);
     if (!status && cli->log) client_use_log(*client, cli->log);
     return status;

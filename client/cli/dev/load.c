@@ -32,7 +32,8 @@ struct run {
     replog_batch *plain; /* shared by all slots without keys and stamps; never changed */
     struct slot *slots;
     uint64_t n_slots;
-    uint64_t *counted; /* for each client: its successful appends in the measured period */
+    uint64_t *counted;    /* for each client: its successful appends in the measured period */
+    uint64_t answered_ns; /* of the last of these */
     uint64_t begin_ns, from_ns, end_ns; /* appends are measured from from_ns to end_ns */
     uint64_t first_key;                 /* seed of the keys */
     _Atomic uint64_t n_sent;            /* only for an open load */
@@ -153,6 +154,7 @@ static void on_answer(void *user, replog_status status, const replog_append_resu
         r->figures->acknowledged += r->load->batch;
         if (r->load->logs) count_parts(r->load, slot->target);
         r->counted[slot->client] += counted;
+        if (counted) r->answered_ns = now_ns;
         if (result->last_seq > r->last_seq) r->last_seq = result->last_seq;
     }
     /* An open load (at a fixed rate) also counts failed appends, because a user would have waited
@@ -349,6 +351,8 @@ static uint64_t wait_for_end(struct run *r) {
     }
     uint64_t now_ns = clock_mono_ns(), until_ns = now_ns < r->end_ns ? now_ns : r->end_ns;
     struct bench_figures *f = r->figures;
+    /* At a fixed rate, answers that trail far behind show that the rate was not reached. */
+    if (r->answered_ns > until_ns + 500000000) until_ns = r->answered_ns;
     f->counted_ns = until_ns > r->from_ns ? until_ns - r->from_ns : 0;
     if (until_ns < r->end_ns)
         f->ended_early = cli_interrupted() ? "interrupted" : "1,000 appends in a row failed";

@@ -133,7 +133,8 @@ static bool must_stop_locked(struct import *im) {
     if (im->cause.status) return true;
     if (cli_interrupted()) {
         (void)error_set(&im->cause, REPLOG_CANCELLED, "interrupted");
-    } else if (im->sent > im->answered && !is_serial(im) && clock_mono_ms() >= im->deadline_ms) {
+    } else if (im->sent > im->answered && !is_serial(im) && clock_mono_ms() >= im->deadline_ms &&
+               !client_was_throttled(im->cli->client, im->timeout_ms)) {
         replog_error last = client_last_failure(im->cli->client);
         bool is_full = last.status == REPLOG_RESOURCE_EXHAUSTED;
         (void)error_set(&im->cause, is_full ? last.status : REPLOG_DEADLINE_EXCEEDED,

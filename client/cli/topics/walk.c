@@ -190,7 +190,7 @@ static replog_status take_reply(struct walk *w, const struct kafka_fetched_topic
 }
 
 /* A walk that follows begins after the last partition with records, so that none starves. */
-static replog_status fetch(struct walk *w, bool *has_moved) {
+static replog_status fetch(struct walk *w, bool *has_moved, bool *is_throttled) {
     struct kafka_caller *k = &w->caller;
     struct kafka_fetch_topic topic = {.name = slice_of_text(w->topic.name)};
     const struct kafka_fetch_request request = {.replica_id = -1,
@@ -216,6 +216,7 @@ static replog_status fetch(struct walk *w, bool *has_moved) {
     replog_status status = kafka_call_fetch(k, &request, &reply);
     k->message = NULL;
     if (status && k->code != KAFKA_OFFSET_OUT_OF_RANGE) return explain(w);
+    *is_throttled = reply.throttle_time_ms > 0;
     return reply.responses.n == 1 ? take_reply(w, reply.responses.items, has_moved) : malformed(w);
 }
 
@@ -233,10 +234,10 @@ replog_status walk_run(struct walk *w) {
     bool was_away = false;
     w->index = w->n_spans - 1;
     while (!status && !w->is_stopped && (w->follows || count_left(w))) {
-        bool has_moved = false;
+        bool has_moved = false, is_throttled = false;
         status = cli_interrupted()
                      ? kafka_call_fail(k, REPLOG_CANCELLED, "interrupted: the output is incomplete")
-                     : fetch(w, &has_moved);
+                     : fetch(w, &has_moved, &is_throttled);
         w->is_stopped |= !cli_flush();
         bool is_away =
             w->follows && (status == REPLOG_UNAVAILABLE || status == REPLOG_DEADLINE_EXCEEDED ||
@@ -244,7 +245,7 @@ replog_status walk_run(struct walk *w) {
         if (is_away && !was_away) fprintf(stderr, "replog: waiting: %s\n", k->err.text);
         if (is_away) status = REPLOG_OK;
         was_away = is_away;
-        if (has_moved || w->follows)
+        if (has_moved || is_throttled || w->follows)
             deadline_ms = client_deadline_ms(k->client, 0);
         else if (!status && clock_mono_ms() >= deadline_ms)
             status = kafka_call_fail(

@@ -22,6 +22,8 @@ void client_use_log(replog_client *c, const char *name);
 void client_use_stored_names(replog_client *c);
 /* Does the same as replog_flush, but no quota extends the timeout. */
 replog_status client_flush_within(replog_client *client, uint32_t timeout_ms);
+/* Lets a reader that a quota holds time out as soon as the function returns true. */
+void client_watch_interrupts(replog_client *client, bool (*is_interrupted)(void));
 /* Returns true if a quota holds appends, or has done so within that time. */
 bool client_was_throttled(replog_client *client, uint32_t within_ms);
 /* Does the same as replog_get, and sets *expires_us as replog_values_expiries does. */

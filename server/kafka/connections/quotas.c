@@ -3,7 +3,12 @@
 #include "server/kafka/connections/request.h"
 
 enum {
-    PATIENCE_MS = 5000,  /* limit of a wait of which the client knows nothing, or that of a fetch */
+    PATIENCE_MS = 5000, /* limit of a wait of which the client knows nothing, or that of a fetch */
+    TIMEOUT_MS = 25000, /* most clients wait 30 s for an answer, and librdkafka twice as long */
+    SOCKET_BYTES = 10 << 20, /* that a client can send ahead */
+    /* A tunnel has one request, and so keeps no turn. It is served unless it is far too early. */
+    TUNNEL_PATIENCE_MS = 250,
+    TUNNEL_EARLY_MS = 5000,
     LOOK_MS = 250,       /* for a new quota or another leader */
     FETCHES_A_SECOND = 4 /* with smaller replies, the consumers of a quota take turns */
 };
@@ -13,18 +18,35 @@ static uint64_t wait_ms(const struct connection *c, enum quota_kind kind) {
     return usage_wait_ms(c->caller, kind, t->turn, t->turn.end_ms);
 }
 
+/* Returns true if the client may soon give up the Produce that waits, and send it again. If that one
+ * were served, too, its records would be there twice. librdkafka sends any number of them ahead. */
+static bool is_overdue(const struct connection *c) {
+    const struct throttled_kind *t = &c->throttled[QUOTA_PRODUCE];
+    const uint64_t limit_ms = (uint64_t)TIMEOUT_MS * (c->is_librdkafka ? 2 : 1);
+    const bool may_queue = c->is_librdkafka && t->turn.rate < SOCKET_BYTES / (limit_ms / 1000);
+    return c->may_duplicate && !c->newest && !c->out.size_bytes &&
+           c->now_ms >= (may_queue ? c->backlog_ms : t->since_ms) + limit_ms;
+}
+
 static bool awaits_turn(struct connection *c, enum quota_kind kind) {
     struct throttled_kind *t = &c->throttled[kind];
     if (!t->has_begun && !t->turn.rate) {
         t->turn = usage_peek(c->caller, kind);
-        t->turn.end_ms = min_u64(t->turn.end_ms, c->now_ms + PATIENCE_MS);
+        if (kind == QUOTA_PRODUCE)
+            t->turn.end_ms = min_u64(t->turn.end_ms, c->now_ms + PATIENCE_MS);
+        t->counted_ms = t->turn.end_ms ? c->now_ms : 0;
     }
     uint64_t left_ms = c->closing_ms ? 0 : wait_ms(c, kind);
     if (!left_ms) return false;
     if (!t->since_ms) t->since_ms = c->now_ms;
-    if (kind == QUOTA_CONSUME ? c->now_ms >= t->since_ms + PATIENCE_MS
-                              : !replica_topics(c->port->s->replica).leads)
+    if (kind == QUOTA_CONSUME
+            ? c->now_ms >= t->since_ms + (c->tunnel ? TUNNEL_PATIENCE_MS : PATIENCE_MS)
+            : !replica_topics(c->port->s->replica).leads)
         return false;
+    if (kind == QUOTA_PRODUCE && !c->backlog_ms) c->backlog_ms = c->now_ms;
+    if (kind == QUOTA_PRODUCE && is_overdue(c))
+        connection_drop(c, "a quota would hold its requests until they time out, and their retries "
+                           "would be duplicates: enable idempotence, or raise the quota");
     c->held_ms = c->now_ms + min_u64(left_ms, LOOK_MS);
     return true;
 }
@@ -62,10 +84,25 @@ void quotas_forget(struct connection *c) {
     c->share_state = SHARE_NEEDED;
 }
 
-/* Java waits by itself, so the time counts when it is announced. */
+/* Java waits by itself, so the time counts also while no request waits. */
+uint64_t quotas_count_wait(struct connection *c) {
+    uint64_t look_ms = UINT64_MAX;
+    for (enum quota_kind kind = 0; kind < QUOTA_KINDS; kind++) {
+        struct throttled_kind *t = &c->throttled[kind];
+        if (!t->counted_ms) continue;
+        const uint64_t until_ms = max_u64(min_u64(c->now_ms, t->turn.end_ms), t->counted_ms);
+        usage_add(c->caller, USAGE_THROTTLED_MS + kind, until_ms - t->counted_ms);
+        t->counted_ms = wait_ms(c, kind) ? until_ms : 0;
+        if (t->counted_ms) look_ms = c->now_ms + LOOK_MS;
+    }
+    return look_ms;
+}
+
 static void charge(struct connection *c, enum quota_kind kind, size_t size_bytes) {
-    c->throttled[kind].turn = usage_charge(c->caller, kind, size_bytes);
-    usage_add(c->caller, USAGE_THROTTLED_MS + kind, wait_ms(c, kind));
+    struct throttled_kind *t = &c->throttled[kind];
+    (void)quotas_count_wait(c);
+    t->turn = usage_charge(c->caller, kind, size_bytes);
+    t->counted_ms = t->turn.end_ms ? c->now_ms : 0;
 }
 
 void quotas_identify(struct connection *c) {
@@ -90,8 +127,9 @@ void quotas_begin(struct request *r) {
         if (!c->tunnel) usage_add(c->caller, USAGE_OTHER_REQUESTS, 1);
         return;
     }
-    r->is_throttled = kind == QUOTA_CONSUME && !c->tunnel && wait_ms(c, kind) > 0;
+    r->is_throttled = kind == QUOTA_CONSUME && wait_ms(c, kind) > (c->tunnel ? TUNNEL_EARLY_MS : 0);
     c->throttled[kind].has_begun = true;
+    if (kind == QUOTA_PRODUCE && !c->throttled[kind].since_ms) c->backlog_ms = 0;
     c->throttled[kind].since_ms = 0;
     if (kind != QUOTA_PRODUCE) return;
     r->caller = usage_copy(c->caller);

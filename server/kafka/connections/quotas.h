@@ -12,6 +12,8 @@
 /* Returns true if the next request of this kind has to wait, and then sets the connection's
  * held_ms to the time of the next look. Accepts QUOTA_KINDS. */
 bool quotas_hold(struct connection *c, enum quota_kind kind);
+/* Counts the time for which the connection is throttled. Returns when to count again. */
+uint64_t quotas_count_wait(struct connection *c);
 /* Ends the wait for a share. */
 void quotas_forget(struct connection *c);
 /* Finds the caller of the next frame, which is complete. */
