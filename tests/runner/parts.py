@@ -23,7 +23,9 @@ SMOKE_TESTS = ["basic.three_nodes_hold_the_same_log", "failover.a_killed_followe
                "failover.appends_survive_killed_leaders_exactly_once",
                "bundles.a_paused_stream_continues_within_its_bundle",
                "bundles.an_error_follows_the_replies_to_all_earlier_appends"]
-PORT_TESTS = ["threads.producers_and_consumers_share_eight_threads",
+PORT_TESTS = ["quotas.both_ports_and_all_members_share_one_quota",
+              "quotas.each_way_of_reading_obeys_a_quota",
+              "threads.producers_and_consumers_share_eight_threads",
               "threads.large_replies_stay_whole_when_the_socket_is_full[tls]",
               "kafka.both_protocols_have_the_same_records",
               "kafka.kcat_creates_a_topic_and_uses_each_codec",
