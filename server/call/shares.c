@@ -86,7 +86,8 @@ void shares_enter(struct shares *all, struct share *share, uint64_t size_bytes) 
 void shares_leave(struct shares *all, struct share *share, uint64_t size_bytes) {
     if (!share) return;
     all->left_bytes += size_bytes;
-    if ((share->inflight_bytes -= size_bytes) >= all->limit_bytes || !share->has_waiters) return;
+    const uint64_t rest_bytes = atomic_fetch_sub(&share->inflight_bytes, size_bytes) - size_bytes;
+    if (rest_bytes >= all->limit_bytes || !share->has_waiters) return;
     mutex_lock(&all->lock);
     resume_locked(all, share);
     mutex_unlock(&all->lock);

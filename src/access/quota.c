@@ -83,7 +83,9 @@ struct quota_limit quota_find(const struct rights *t, struct principal user, str
     for (int u = QUOTA_NAMED; t && t->n_quotas && u >= QUOTA_ABSENT; u--)
         for (int c = QUOTA_NAMED; c >= (u ? QUOTA_ABSENT : QUOTA_DEFAULT); c--)
             for (size_t i = 0; i < (u == QUOTA_NAMED ? 3 : 1); i++) {
-                struct quota q = {.user.match = u, .client.match = c, .kind = kind};
+                struct quota q = {.user.match = (enum quota_match)u,
+                                  .client.match = (enum quota_match)c,
+                                  .kind = kind};
                 if (u == QUOTA_NAMED) q.user.name = slice_of_text(names[i]);
                 if (c == QUOTA_NAMED) q.client.name = client;
                 const uint64_t rate = i && !names[i][0] ? 0 : rate_of(t, q);
