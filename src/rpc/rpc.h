@@ -168,8 +168,8 @@ void rpc_resume(struct rpc_call *call);
 /* Returns true if the call is paused. The present message then counts as undelivered, and arrives
  * again after rpc_resume. Only for the handler `message` of a server. */
 bool rpc_keep_if_paused(struct rpc_call *call);
-/* Declares that a call may be paused often, or for long. Its undelivered messages then share a limit
- * with other such calls, and take no memory of the rest. Beyond that limit, the call fails. The
+/* Declares that a call may be paused often, or for long. Its undelivered messages then share a
+ * limit with other such calls, and take no memory of the rest. Beyond it, the call fails. The
  * long ones leave some of it to the others. Only for a server. */
 enum rpc_aside { RPC_ASIDE_OFTEN = 1, RPC_ASIDE_LONG };
 void rpc_set_aside(struct rpc_call *call, enum rpc_aside kind);

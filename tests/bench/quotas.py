@@ -17,10 +17,10 @@ KAFKA, OWN = PORTS = "Kafka's port", "replog's port"
 QUOTA_MIB = 10
 FLOOD = ("--clients", 50, "--inflight", 4, "--batch", 100)
 ALONE = "p99 of a light producer alone, ms"
-FAIR = "beside a flood of 50 connections, against alone"
+FAIR = "next to a flood of 50 connections, against alone"
 UNSHARED = "the same, if both have one client id, and so one share"
-BOUND = f"beside that flood with a quota of {QUOTA_MIB} MiB/s, against alone"
-STEADY = f"beside one client that sends {QUOTA_MIB} MiB/s by itself, against alone"
+BOUND = f"next to that flood with a quota of {QUOTA_MIB} MiB/s, against alone"
+STEADY = f"next to one client that sends {QUOTA_MIB} MiB/s by itself, against alone"
 KEPT = "rate of the flood with two shares, against one"
 RATES = {1: "rate of 1 connection, against its quota", 100: "the same for 100 connections"}
 UNBOUND = "single appends with 10,000 quotas that do not bind, against none"

@@ -18,8 +18,8 @@ static uint64_t wait_ms(const struct connection *c, enum quota_kind kind) {
     return usage_wait_ms(c->caller, kind, t->turn, t->turn.end_ms);
 }
 
-/* Returns true if the client may soon give up the Produce that waits, and send it again. If that one
- * were served, too, its records would be there twice. librdkafka sends any number of them ahead. */
+/* Returns true if the client may soon give up the Produce that waits, and send it again. If that
+ * one were served, too, its records would be there twice. librdkafka sends many ahead. */
 static bool is_overdue(const struct connection *c) {
     const struct throttled_kind *t = &c->throttled[QUOTA_PRODUCE];
     const uint64_t limit_ms = (uint64_t)TIMEOUT_MS * (c->is_librdkafka ? 2 : 1);

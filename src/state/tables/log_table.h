@@ -186,7 +186,7 @@ struct named_log {
 /* Returns the lowest position of the log's consumers that are not lost, or else UINT64_MAX. */
 uint64_t log_slowest_seq(const struct named_log *log);
 
-/* Returns the appends in 1,000 s at the recent rate, which can be summed without rounding errors. */
+/* Returns the appends in 1,000 s at the recent rate, which keeps rounding errors out of sums. */
 struct log_rates {
     uint64_t records, bytes;
 } log_rates_of(const struct named_log *log, uint64_t now_ms);
