@@ -43,7 +43,7 @@ static void entries_round_trip_and_their_keys_are_distinct(void **state) {
     char longest[QUOTA_MAX_NAME_BYTES + 1] = {0};
     memset(longest, 'n', QUOTA_MAX_NAME_BYTES);
     (void)state;
-    for (uint64_t seed = 1; seed <= 30 * SEEDS; seed++) {
+    for (uint64_t seed = 1; seed <= 30ULL * SEEDS; seed++) {
         uint64_t rng = seed;
         uint8_t key[QUOTA_KEY_BYTES], other_key[QUOTA_KEY_BYTES];
         struct quota q = draw_quota(&rng), other = draw_quota(&rng), got;

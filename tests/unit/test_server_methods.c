@@ -49,7 +49,9 @@ static void every_method_has_a_row(void **state) {
         assert_ptr_equal(methods_find(table[i].path), &table[i]); /* no entry stands twice */
         if (strncmp(table[i].path, "/replog.v1.Peer/", 16) == 0)
             assert_int_equal(table[i].role, ROLE_MEMBER);
-        if (strncmp(table[i].path, "/replog.v1.Admin/", 17) == 0)
+        if (strcmp(table[i].path, "/replog.v1.Admin/ListCallers") == 0) /* limits its own reply */
+            assert_int_equal(table[i].role, ROLE_LOGS);
+        else if (strncmp(table[i].path, "/replog.v1.Admin/", 17) == 0)
             assert_int_equal(table[i].role, is_for_topics(&table[i]) ? ROLE_LOGS : ROLE_ADMIN);
     }
     assert_int_equal(n_entries, n_methods); /* otherwise an entry has no method */
