@@ -80,7 +80,6 @@ static void answer(const struct waiting *w) {
         if (w->unary) rpc_finish(w->call, REPLOG_OK, NULL);
     }
     buffer_free(&out);
-    rpc_call_unref(w->call);
 }
 
 static void *answer_main(void *arg) {
@@ -92,7 +91,11 @@ static void *answer_main(void *arg) {
         memmove(waiting, waiting + 1, --n_waiting * sizeof waiting[0]);
         pthread_mutex_unlock(&mu);
         nanosleep(&(struct timespec){.tv_nsec = ANSWER_US * 1000L}, NULL);
-        answer(&first);
+        if (first.seq)
+            answer(&first);
+        else
+            rpc_finish(first.call, REPLOG_OK, NULL);
+        rpc_call_unref(first.call);
     }
     return NULL;
 }
@@ -173,8 +176,14 @@ static void on_stream(struct rpc_call *call, const uint8_t *bytes, size_t size_b
     take_append(call, bytes, size_bytes, false);
 }
 
+/* Like a member, it ends the stream only after its replies. */
 static void on_stream_end(struct rpc_call *call) {
-    rpc_finish(call, REPLOG_OK, NULL);
+    pthread_mutex_lock(&mu);
+    bool fits = n_waiting < WAITING;
+    if (fits) waiting[n_waiting++] = (struct waiting){.call = rpc_call_ref(call)};
+    pthread_cond_signal(&filled);
+    pthread_mutex_unlock(&mu);
+    if (!fits) rpc_finish(call, REPLOG_UNAVAILABLE, "busy");
 }
 
 /* ---- The rest */
