@@ -62,7 +62,7 @@ def set_many(s: brokers.Replog, removes: bool) -> None:
 
 
 def neighbours(s: brokers.Replog, port: str) -> Iterator[tuple[str, float]]:
-    def beside(client: str, *args: object) -> tuple[float, float]:
+    def flooded(client: str, *args: object) -> tuple[float, float]:
         s.members.rest()
         brokers.new_topic(s)
         flood, began = begin(s, port, client, 3000, *args), time.monotonic()
@@ -74,10 +74,11 @@ def neighbours(s: brokers.Replog, port: str) -> Iterator[tuple[str, float]]:
     brokers.new_topic(s)
     alone_ms = light_ms(s, port)
     yield ALONE, alone_ms
-    yield STEADY, beside("flood", "--rate", 100, "--batch", 1, "--size", QUOTA_MIB * MIB // 100)[0]
+    steady = ("--rate", 100, "--batch", 1, "--size", QUOTA_MIB * MIB // 100)
+    yield STEADY, flooded("flood", *steady)[0]
     with quota(s, "--client", "flood"):
-        yield BOUND, beside("flood", *FLOOD)[0]
-    fair, unshared = beside("flood", *FLOOD), beside("light", *FLOOD)
+        yield BOUND, flooded("flood", *FLOOD)[0]
+    fair, unshared = flooded("flood", *FLOOD), flooded("light", *FLOOD)
     yield from ((FAIR, fair[0]), (UNSHARED, unshared[0]), (KEPT, fair[1] / unshared[1]))
 
 

@@ -105,8 +105,9 @@ def test_failing_jobs_are_parked_listed_retried_and_skipped(t: Test) -> None:
            "replog: warning: consumer w has 2 parked jobs: see 'replog consumer jobs w'"],
           "the messages")
     plain, shared = c.cli("consumer", "list").ok().json
+    check(shared.pop("id") > 0, "a queue has an id")
     equal({name: shared[name] for name in shared.keys() - plain.keys()},
-          dict(id=shared["id"], shared=True, ordered=True, lease_ms=120000, attempts=1, waiting=0,
+          dict(shared=True, ordered=True, lease_ms=120000, attempts=1, waiting=0,
                open=0, parked=2, oldest_ms=0), "the further fields")
     check(re.match(rf"{first}\tparked\t1 attempt\t20.*Z\n{second}\t",
                    (got := run(c, "consumer jobs w").ok()).out.decode()), got)

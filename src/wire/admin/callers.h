@@ -30,7 +30,7 @@ struct callers {
     struct callers_row *rows;
     size_t n;
     uint64_t n_omitted; /* less busy rows that replies had no room for */
-    bool is_own_user;   /* the rows cover only the user who has asked */
+    bool is_own_user;   /* the rows cover only the user of the caller */
 };
 
 /* Adds up the rows with the same name, drops idle ones, and puts the busiest first. A sum has the
