@@ -93,3 +93,21 @@ bool hung_up(int fd, uint64_t wait_ms) {
     }
     return false;
 }
+
+static bool receive(int fd, uint8_t *data, size_t n, int wait_ms) {
+    struct pollfd pfd = {.fd = fd, .events = POLLIN};
+    return n == 0 || (poll(&pfd, 1, wait_ms) > 0 && recv(fd, data, n, MSG_WAITALL) == (ssize_t)n);
+}
+
+bool ping_is_answered(int fd, int wait_ms) {
+    static struct bytes b;
+    b.size = 0;
+    put_frame(&b, PING, 0, 0, "12345678", 8);
+    if (!send_all(fd, b.data, b.size)) return false;
+    for (uint8_t head[9]; receive(fd, head, sizeof head, wait_ms);) {
+        assert_int_equal(head[0], 0); /* the payload fits into b */
+        if (!receive(fd, b.data, (size_t)head[1] << 8 | head[2], wait_ms)) return false;
+        if (head[3] == PING && head[4] == ACK) return true;
+    }
+    return false;
+}

@@ -43,5 +43,8 @@ bool send_all(int fd, const void *data, size_t n);
 /* Reads and drops everything until the server hangs up. Returns false if that takes longer than
  * wait_ms. */
 bool hung_up(int fd, uint64_t wait_ms);
+/* Sends a PING, and drops all frames up to its answer: the server has then handled everything that
+ * was sent before. Returns false if the server hangs up, or sends nothing for wait_ms. */
+bool ping_is_answered(int fd, int wait_ms);
 
 #endif

@@ -112,17 +112,28 @@ static void permit(void *user, const struct rpc_call *call, const char *path,
     permission->is_privileged = permission->is_public || strcmp(path, "/replog.v1.Log/Status") == 0;
 }
 
-static int set_up(void **state) {
-    (void)state;
+static void start_server(uint32_t handshake_ms, uint32_t keepalive_ms) {
     char address[64];
-    struct rpc_server_options o = {.handshake_ms = echo_tls ? TLS_HANDSHAKE_MS : HANDSHAKE_MS,
-                                   .keepalive_ms = KEEPALIVE_MS,
+    struct rpc_server_options o = {.handshake_ms = handshake_ms,
+                                   .keepalive_ms = keepalive_ms,
                                    .limits.max_connections = MAX_CONNECTIONS,
                                    .permit = permit};
     server = echo_start(&o, address);
     struct rpc_channel_options c = {.address = address, .tls = echo_tls};
     assert_int_equal(rpc_channel_open(&c, &channel, NULL), REPLOG_OK);
     assert_true(healthy());
+}
+
+static int set_up(void **state) {
+    (void)state;
+    start_server(echo_tls ? TLS_HANDSHAKE_MS : HANDSHAKE_MS, KEEPALIVE_MS);
+    return 0;
+}
+
+/* For tests whose silent connections must stay open, also on a busy machine. */
+static int set_up_patient(void **state) {
+    (void)state;
+    start_server(PATIENT_MS, PATIENT_MS);
     return 0;
 }
 
@@ -246,15 +257,14 @@ static void open_calls(int fds[MAX_CONNECTIONS], const char *path) {
     b.size = 0;
     put_preface(&b);
     put_request(&b, 1, path, END_HEADERS);
-    struct rpc_stats stats = {0};
     for (int i = 0; i < MAX_CONNECTIONS; i++) {
         fds[i] = dial();
         send_all(fds[i], b.data, b.size);
+        assert_true(ping_is_answered(fds[i], PATIENT_MS)); /* the call has taken its place */
     }
-    for (int i = 0; i < PATIENT_MS / 10 && stats.calls_open < MAX_CONNECTIONS; i++) {
-        sleep_ms(10);
-        rpc_server_stats(server, &stats);
-    }
+    struct rpc_stats stats;
+    rpc_server_stats(server, &stats);
+    assert_true(stats.calls_open >= MAX_CONNECTIONS);
     assert_int_equal(stats.privileged, 1);
 }
 
@@ -722,10 +732,11 @@ static void test_false_server(void **state) {
 int main(void) {
     signal(SIGPIPE, SIG_IGN);
     log_set_level(LOG_WARN);
-#define T(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+#define T(name)       cmocka_unit_test_setup_teardown(name, set_up, tear_down)
+#define PATIENT(name) cmocka_unit_test_setup_teardown(name, set_up_patient, tear_down)
     const struct CMUnitTest plain[] = {T(test_idle_connections_make_room),
-                                       T(test_connections_with_open_calls),
-                                       T(test_open_health_checks), T(test_false_server)},
+                                       PATIENT(test_connections_with_open_calls),
+                                       PATIENT(test_open_health_checks), T(test_false_server)},
                             both[] = {T(test_garbage),
                                       T(test_half_open),
                                       T(test_slow),
