@@ -162,6 +162,16 @@ def test_a_view_needs_room(t):
     c.cli("topic", "set", "a", *COMPACT, "--config", "replog.kv.view=false").ok()
 
 
+def test_the_first_request_to_a_new_leader_may_add_a_view(t):
+    """Kafka's programs do not repeat a change of settings."""
+    c = kafka_cluster(t)
+    for topic in "abcdef":
+        connect(c).create(topic).write(topic, [Record(b"key", b"value", offset=0)])
+        c.stop()
+        c.start().ready()
+        equal(connect(c).set(topic, cleanup_policy="compact"), 0, f"the change of {topic}")
+
+
 def kept(c, log):
     return [r["offset"] for r in c.cli("--log", log, "read", "--kept").ok().json if "offset" in r]
 

@@ -304,6 +304,7 @@ replog_status replica_load(struct replica *r, replog_error *err) {
 }
 
 replog_status replica_run(struct replica *r, replog_error *err) {
+    if (r->scrub) scrub_worker_measure(r->scrub);
     replog_status status = r->fill ? fill_worker_start(r->fill, err) : REPLOG_OK;
     if (status == REPLOG_OK) status = write_worker_start(r->writer, err);
     if (status == REPLOG_OK) status = run_workers_start(&r->run_workers, r->io, r->store, err);

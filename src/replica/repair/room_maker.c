@@ -125,13 +125,20 @@ static void discard_store(struct replica *r) {
 static uint64_t find_spare_bytes(const struct replica *r) {
     const struct replica_stats *stats = &r->stats;
     const struct disk *disk = r->io->disk;
-    uint64_t store_bytes;
-    if (!stats_get(&stats->disk_total_bytes) ||
+    uint64_t wal_bytes, store_bytes;
+    if (disk->free_bytes(disk->ctx, wal_dir(r->wal), &wal_bytes, NULL, NULL) ||
         disk->free_bytes(disk->ctx, r->store_space.dir.text, &store_bytes, NULL, NULL))
         return 0;
-    uint64_t bytes = min_u64(excess(store_bytes, stats_get(&stats->store_room_bytes)),
-                             stats_get(&stats->disk_free_bytes));
+    uint64_t bytes = min_u64(excess(store_bytes, stats_get(&stats->store_room_bytes)), wal_bytes);
     return (excess(bytes, stats_get(&stats->disk_reserve_bytes)) >> 20 << 20) + 1;
+}
+
+void room_maker_begin(struct room_maker *m) {
+    struct replica *r = m->replica;
+    if (!r->io->used_bytes) return;
+    m->spare_bytes = find_spare_bytes(r);
+    inbox_post(&r->inbox,
+               &(struct core_event){.type = CORE_EV_RESEED, .reseed.spare_bytes = m->spare_bytes});
 }
 
 void room_maker_step(struct room_maker *m) {

@@ -21,6 +21,8 @@ struct room_maker {
     uint64_t store_bytes, free_bytes, spare_bytes;
 };
 
+/* Reports the spare space. Call it before the loop starts, so that no request precedes it. */
+void room_maker_begin(struct room_maker *m);
 /* Does one step. Call it about twice a second. */
 void room_maker_step(struct room_maker *m);
 

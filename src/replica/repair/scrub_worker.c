@@ -83,6 +83,10 @@ struct scrub_worker *scrub_worker_new(const struct scrub_worker_options *options
     return NULL;
 }
 
+void scrub_worker_measure(struct scrub_worker *s) {
+    room_maker_begin(&s->room);
+}
+
 /* Runs at normal priority to avoid priority inversion on the log's mutex. */
 replog_status scrub_worker_start(struct scrub_worker *s, replog_error *err) {
     const struct replica_io *io = s->options.io;

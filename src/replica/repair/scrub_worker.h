@@ -33,6 +33,8 @@ struct scrub_worker_options {
 
 /* Returns NULL if out of memory. */
 struct scrub_worker *scrub_worker_new(const struct scrub_worker_options *options);
+/* Reports the spare disk space to the core. Call it before any worker starts. */
+void scrub_worker_measure(struct scrub_worker *s);
 replog_status scrub_worker_start(struct scrub_worker *s, replog_error *err);
 bool scrub_worker_stop(struct scrub_worker *s, uint64_t timeout_ms);
 /* Saves the evidence of the log's end. Called by the worker, or after it has stopped. Returns the

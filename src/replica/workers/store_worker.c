@@ -260,6 +260,8 @@ struct store_worker *store_worker_new(const struct store_worker_options *options
     s->store = options->store;
     s->space = options->space;
     s->stats = options->stats;
+    if (s->store->ops->room_bytes)
+        atomic_store(&s->stats->store_room_bytes, s->store->ops->room_bytes(s->store));
     s->apply = (struct apply_worker){.applier = options->applier,
                                      .ops = &ops,
                                      .user = s,
