@@ -332,7 +332,7 @@ static void a_drop_does_not_cause_the_next_one(void **state) {
     set_limits((struct core_limits){.retain_bytes = 50000});
     uint64_t n_dropped = stored("").dropped.records;
     assert_in_range(n_dropped, 1, 99);
-    for (unsigned i = 0; i < 3; i++) flush_stores(); /* each one writes a CHECKPOINT, too */
+    for (unsigned i = 0; i < 20; i++) flush_stores(); /* their CHECKPOINT records fill segments */
     world_run(w, 30000);
     assert_int_equal(stored("").dropped.records, n_dropped);
 }
