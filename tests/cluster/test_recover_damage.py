@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from damage import flip, flip_bit, flip_runs, run_files
-from harness import Cluster, Node, Result, Test, check, equal, sound, wait
+from harness import Cluster, Failure, Node, Result, Test, check, equal, sound, wait
 from many_logs import carry, check_content, content, create
 from named_logs import SMALL_WAL, Logs
 from operations import change, join
@@ -242,7 +242,8 @@ def test_stores_without_any_wal_keep_the_keys_and_the_named_logs(t: Test, size: 
 
 
 def with_late_tables(t: Test) -> tuple[Cluster, dict[str, Any], list[pathlib.Path]]:
-    """Returns a stopped lone member, whose WAL has the changes in its two newest tables."""
+    """Returns a stopped lone member, whose WAL has the changes in its two newest tables. These
+    have the entry of the log `keyed`."""
     c = filled(t, 1)
     c.cli("consumer", "create", "keeps-the-wal", "--hold", "--from", c.status()["last_seq"]).ok()
     for turn in range(20):  # a compaction may merge the tables of two stops
@@ -250,10 +251,11 @@ def with_late_tables(t: Test) -> tuple[Cluster, dict[str, Any], list[pathlib.Pat
             write(c, log, f"late{turn}-", 20)
         wanted = stop(t, c)
         tables = sorted(pathlib.Path(c[1].dir).glob("store/*.sst"))
-        if turn and len(tables) > 2 and all(p.stat().st_size < 50000 for p in tables[-2:]):
-            break
+        late = [p.read_bytes() for p in tables[-2:]]
+        if turn and len(tables) > 2 and max(map(len, late)) < 50000 and b"keyed" in b"".join(late):
+            return c, wanted, tables
         start(t, c[1])
-    return c, wanted, tables
+    raise Failure("no stop has left two small tables with the entry of the log")
 
 
 def test_the_wal_replaces_a_table_that_keeps_the_store_from_opening(t: Test) -> None:

@@ -9,6 +9,7 @@
 #include "replica_world.h"
 
 enum { HOUR_S = 3600, YEAR_S = 365 * 24 * HOUR_S };
+enum { HEARD_MS = 7000 }; /* a jump backwards may pass two waits for late messages (clocks.c) */
 
 static void jump(struct world *w, uint64_t id, int64_t by_s) {
     sim_member_clock(sim_member(w->sim, id), 0, by_s * 1000000, 1000000);
@@ -91,12 +92,12 @@ static void a_brief_error_of_all_clocks_hardly_counts(void **state) {
         struct world *w = begin(3, 0);
         int64_t before_ms = phase_ms(w);
         jump_all(w, by_s);
-        world_run(w, 4000);
+        world_run(w, HEARD_MS);
         assert_near(figures(w).median.ms, by_s * 1000, 50);
         world_crash(w, world_leader(w, 10000));
         assert_near(phase_ms(w), before_ms, 30);
         jump_all(w, -by_s);
-        world_run(w, 5000);
+        world_run(w, HEARD_MS);
         assert_near(phase_ms(w), before_ms, 30);
         assert_true(figures(w).median.is_known);
         assert_near(figures(w).median.ms, 0, 50);
