@@ -163,7 +163,7 @@ def test_a_view_needs_room(t):
 
 
 def test_the_first_request_to_a_new_leader_may_add_a_view(t):
-    """Kafka's programs do not repeat a change of settings."""
+    """The change is sent once, so a refusal that asks for a retry fails the test."""
     c = kafka_cluster(t)
     for topic in "abcdef":
         connect(c).create(topic).write(topic, [Record(b"key", b"value", offset=0)])
