@@ -2,8 +2,9 @@
  *
  * A copy of their intact blocks has neither deletions nor RocksDB's order of the entries. The
  * applied seq in a table shows whether it is newer than all others. Of an earlier flush, those
- * entries are the newest that no later flush changes. Any other copy counts as the oldest table, so
- * a reader has to compare its entries with those of the store. */
+ * entries are the newest that no later flush changes. Of a compaction, those with a higher seq than
+ * the intact tables have for them. Any other copy counts as the oldest table, so a reader has to
+ * compare its entries with those of the store. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -126,6 +127,11 @@ static bool copy_table(const struct search *s, const struct damaged_table *t) {
            (is_newest || !lies_between(s, t) || copy_unchanged(s, t));
 }
 
+static replog_status cannot_copy(const char *dir, replog_error *err) {
+    return error_set(err, REPLOG_RESOURCE_EXHAUSTED,
+                     "store: cannot copy a damaged table to %s: free some disk space", dir);
+}
+
 replog_status rocks_copy_damaged(const char *dir, bool omits_newest, struct damaged_tables *d,
                                  replog_error *err) {
     const struct disk *disk = disk_posix();
@@ -145,17 +151,26 @@ replog_status rocks_copy_damaged(const char *dir, bool omits_newest, struct dama
     for (size_t i = 0; !status && !s.has_failed && i < d->n; i++)
         s.has_failed = !copy_table(&s, &d->items[i]);
     free(s.flushes);
-    if (status || !s.has_failed) return status;
-    return error_set(err, REPLOG_RESOURCE_EXHAUSTED,
-                     "store: cannot copy a damaged table to %s: free some disk space", dir);
+    return status || !s.has_failed ? status : cannot_copy(dir, err);
+}
+
+replog_status rocks_copy_later(const char *dir, const struct damaged_tables *d, replog_error *err) {
+    for (size_t i = 0; i < d->n; i++) {
+        const struct damaged_table *t = &d->items[i];
+        if (!rocks_table_is_flushed(t->table) &&
+            !rocks_table_copy_later(t->table, dir, table_path(dir, t->number, NEWEST).text))
+            return cannot_copy(dir, err);
+    }
+    return REPLOG_OK;
 }
 
 void rocks_add_newest(rocksdb_t *db, const char *dir, const struct damaged_tables *d, char **text) {
     rocksdb_ingestexternalfileoptions_t *options = rocksdb_ingestexternalfileoptions_create();
     rocksdb_ingestexternalfileoptions_set_move_files(options, 1);
-    for (size_t i = 0; !*text && i < d->n; i++) {
-        const struct wal_path path = table_path(dir, d->items[i].number, NEWEST);
-        if (!access(path.text, F_OK))
+    for (size_t i = 0; !*text && i < 2 * d->n; i++) { /* those of compactions first */
+        const struct damaged_table *t = &d->items[i % d->n];
+        const struct wal_path path = table_path(dir, t->number, NEWEST);
+        if (rocks_table_is_flushed(t->table) == (i >= d->n) && !access(path.text, F_OK))
             rocksdb_ingest_external_file(db, &(const char *){path.text}, 1, options, text);
     }
     rocksdb_ingestexternalfileoptions_destroy(options);

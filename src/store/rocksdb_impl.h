@@ -160,6 +160,8 @@ rocksdb_t *rocks_repair(const char *dir, bool opens, char **text);
  * omits_newest, those that are newer than all other tables get none; NOT_FOUND: there are none. */
 replog_status rocks_copy_damaged(const char *dir, bool omits_newest, struct damaged_tables *d,
                                  replog_error *err);
+/* Finds the entries of compactions that older ones hide, in the repaired store in `dir`. */
+replog_status rocks_copy_later(const char *dir, const struct damaged_tables *d, replog_error *err);
 /* Adds the entries that are newer than all others, whose copies are no tables of `db` yet. */
 void rocks_add_newest(rocksdb_t *db, const char *dir, const struct damaged_tables *d, char **text);
 void rocks_close_damaged(struct damaged_tables *d);

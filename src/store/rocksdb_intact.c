@@ -55,6 +55,7 @@ static replog_status begin(const char *dir, replog_error *err) {
 struct table {
     uint64_t number, first_seq, last_seq; /* RocksDB's seqs */
     struct slice first_key, last_key;
+    int level;
 };
 
 struct tables {
@@ -80,6 +81,7 @@ static struct tables list_tables(rocksdb_t *db) {
         first->data =
             (const uint8_t *)rocksdb_livefiles_smallestkey(t.files, i, &first->size_bytes);
         last->data = (const uint8_t *)rocksdb_livefiles_largestkey(t.files, i, &last->size_bytes);
+        table->level = rocksdb_livefiles_level(t.files, i);
         table->number = strtoull(rocksdb_livefiles_name(t.files, i) + 1, NULL, 10);
         (void)snprintf(head, sizeof head, " %" PRIu64 ":%zu[", table->number,
                        rocksdb_livefiles_size(t.files, i));
@@ -91,17 +93,20 @@ static struct tables list_tables(rocksdb_t *db) {
     return t;
 }
 
-/* RocksDB gives the seq 0 to entries that have no older version. After a kill during a compaction,
- * two tables can have such an entry for the same key, at which an iterator fails an assertion. */
-static bool may_have_twins(rocksdb_t *db) {
+/* Returns true if the seqs do not order two tables that may share a key. A get asks the one with
+ * the higher last seq, which may have the older entry. And RocksDB gives the seq 0 to entries that
+ * have no older version. After a kill during a compaction, two tables can have such an entry for
+ * the same key, at which an iterator fails an assertion. */
+static bool lacks_order(rocksdb_t *db) {
     struct tables t = list_tables(db);
-    bool may = !t.items;
+    bool lacks = !t.items;
     for (const struct table *a = t.items; a && a < t.items + t.n; a++)
-        for (const struct table *b = t.items; a->first_seq == 0 && b < a; b++)
-            may |= b->first_seq == 0 && slice_compare(a->last_key, b->first_key) >= 0 &&
-                   slice_compare(b->last_key, a->first_key) >= 0;
+        for (const struct table *b = t.items; a->level == 0 && b < a; b++)
+            lacks |= a->first_seq <= b->last_seq && b->first_seq <= a->last_seq &&
+                     slice_compare(a->last_key, b->first_key) >= 0 &&
+                     slice_compare(b->last_key, a->first_key) >= 0;
     free_tables(&t);
-    return may;
+    return lacks;
 }
 
 /* Returns true if there are tables before this number, and the later ones have only newer
@@ -147,15 +152,16 @@ rocksdb_t *rocks_repair(const char *dir, bool opens, char **text) {
 }
 
 /* Builds and opens the store, unless `status` is an error. `damaged` is NULL if `dir` has only the
- * tables of a range, and is otherwise taken over. A compaction keeps one of two twins, and needs as
- * much space as the tables. */
+ * tables of a range, and is otherwise taken over. A compaction orders the tables, and needs as
+ * much space as they have. */
 static replog_status finish(const char *dir, replog_status status, struct damaged_tables *damaged,
                             struct store **intact, replog_error *err) {
     char *text = NULL;
     rocksdb_t *db = status ? NULL : rocks_repair(dir, damaged, &text);
-    if (db && may_have_twins(db)) {
+    if (db) status = rocks_copy_later(dir, damaged, err);
+    if (db && !status && lacks_order(db)) {
         rocksdb_compact_range(db, NULL, 0, NULL, 0);
-        if (may_have_twins(db))
+        if (lacks_order(db))
             status = error_set(err, REPLOG_RESOURCE_EXHAUSTED,
                                "store: cannot merge the tables in %s: free some disk space", dir);
     }

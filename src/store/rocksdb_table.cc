@@ -1,13 +1,16 @@
 #include "store/rocksdb_table.h"
 
+#include <algorithm>
 #include <functional>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include <rocksdb/db.h>
 #include <rocksdb/sst_file_reader.h>
 #include <rocksdb/sst_file_writer.h>
 #include <rocksdb/table_properties.h>
+#include <rocksdb/utilities/debug.h>
 
 namespace {
 using iterator = std::unique_ptr<rocksdb::Iterator>;
@@ -177,6 +180,81 @@ bool rocks_table_copy_intact(rocks_table *damaged, const char *copy_path,
         return is_open && copy.Put(key, value).ok();
     };
     return walk(damaged->reader, "", "\xff", put) && (!is_open || copy.Finish().ok());
+} catch (...) {
+    return false;
+}
+
+namespace {
+// A table's reader takes only the seq from a snapshot.
+struct moment final : rocksdb::Snapshot {
+    uint64_t seq;
+    explicit moment(uint64_t at) : seq(at) {}
+    rocksdb::SequenceNumber GetSequenceNumber() const override { return seq; }
+    int64_t GetUnixTime() const override { return 0; }
+    uint64_t GetTimestamp() const override { return 0; }
+};
+
+// Compares the entries of a damaged table, in their order, with those of a store.
+struct comparison {
+    rocks_table *table;
+    std::unique_ptr<rocksdb::DB> db;
+    std::vector<rocksdb::LiveFileMetaData> deleting; // the tables with deleted ranges
+    std::vector<rocksdb::KeyVersion> versions;       // from the last key on, the newest first
+    bool has_failed = false;
+
+    bool open(const char *dir) {
+        rocksdb::Options options;
+        rocksdb::TablePropertiesCollection properties;
+        rocksdb::DB *opened = nullptr;
+        options.force_consistency_checks = false;
+        options.max_open_files = 64;
+        if (!rocksdb::DB::OpenForReadOnly(options, dir, &opened).ok()) return false;
+        db.reset(opened);
+        if (!db->GetPropertiesOfAllTables(&properties).ok()) return false;
+        db->GetLiveFilesMetaData(&deleting);
+        std::erase_if(deleting, [&](const rocksdb::LiveFileMetaData &file) {
+            return properties.at(file.db_path + file.name)->num_range_deletions == 0;
+        });
+        return true;
+    }
+
+    // Returns the values and deletions of a key that no deleted range hides.
+    auto versions_of(const std::string &key) {
+        constexpr size_t step = 256;
+        if (versions.empty() || versions.back().user_key <= key)
+            has_failed |= !rocksdb::GetAllKeyVersions(db.get(), key, "\xff", step, &versions).ok();
+        return std::ranges::equal_range(versions, key, {}, &rocksdb::KeyVersion::user_key);
+    }
+
+    bool is_hidden_wrongly(const std::string &key, const rocksdb::Slice &value) {
+        const auto found = versions_of(key);
+        if (found.size() == 1 && found.front().value == value) return false;
+        moment hidden_at(found.empty() ? 0 : found.front().sequence);
+        // No call shows the seq of a deleted range, so the last seq of its table stands in.
+        for (const rocksdb::LiveFileMetaData &file : deleting)
+            if (found.empty() && file.smallestkey <= key && key <= file.largestkey)
+                hidden_at.seq = std::max(hidden_at.seq, file.largest_seqno);
+        rocksdb::ReadOptions options;
+        options.snapshot = &hidden_at;
+        const std::string end = key + '\0';
+        const rocksdb::Slice bound(end);
+        options.iterate_upper_bound = &bound;
+        const iterator it(table->reader.NewIterator(options));
+        it->Seek(key);
+        return !it->Valid() || it->value() != value; // the next block may be the damaged one
+    }
+};
+} // namespace
+
+bool rocks_table_copy_later(rocks_table *damaged, const char *store_dir,
+                            const char *copy_path) try {
+    comparison c{damaged, {}, {}, {}};
+    const auto keeps = [](rocks_key key, rocks_key value, void *user) {
+        return static_cast<comparison *>(user)->is_hidden_wrongly({key.data, key.size_bytes},
+                                                                  {value.data, value.size_bytes});
+    };
+    return c.open(store_dir) && rocks_table_copy_intact(damaged, copy_path, keeps, &c) &&
+           !c.has_failed;
 } catch (...) {
     return false;
 }

@@ -38,6 +38,10 @@ bool rocks_table_copy_intact(struct rocks_table *table, const char *copy_path,
                              bool (*keeps)(struct rocks_key key, struct rocks_key value,
                                            void *user),
                              void *user);
+/* Does that for the entries that an older value or deletion hides in the store in `store_dir`,
+ * which has such a copy. */
+bool rocks_table_copy_later(struct rocks_table *table, const char *store_dir,
+                            const char *copy_path);
 
 #ifdef __cplusplus
 }

@@ -10,6 +10,7 @@
 #include <cmocka.h>
 
 #include "base/hash.h"
+#include "disk/disk.h"
 #include "store/rocksdb_impl.h"
 #include "tmp_dir.h"
 
@@ -325,6 +326,97 @@ static void a_copy_of_a_table_lacks_only_the_keys_of_its_damaged_blocks(void **s
     }
 }
 
+/* ---- Tables of several levels, without their list */
+
+/* Compacts a store, and gives its only table a second name in `to`. */
+static struct wal_path export_table(struct store *store, const char *to, const char *name) {
+    const struct wal_path copy = disk_path(to, name);
+    rocksdb_compact_range(rocks_of(store)->db, NULL, 0, NULL, 0);
+    const rocksdb_livefiles_t *files = rocksdb_livefiles(rocks_of(store)->db);
+    assert_int_equal(rocksdb_livefiles_count(files), 1);
+    assert_int_equal(
+        link(disk_path(rocks_of(store)->dir, rocksdb_livefiles_name(files, 0)).text, copy.text), 0);
+    rocksdb_livefiles_destroy(files);
+    return copy;
+}
+
+/* Deletes single keys and a range, which depend on `turn`. */
+static void delete_some(struct store *store, unsigned turn) {
+    for (unsigned n = turn; n < KEYS; n += 5) {
+        uint8_t key[2];
+        const struct store_op op = {.type = STORE_LOG_DELETE, .key = key_of(key, n)};
+        assert_int_equal(store->ops->write(store, &op, 1, 0, NULL), REPLOG_OK);
+        seqs[n] = 0;
+    }
+    delete_range(store, 100 + 200 * turn, 200 + 200 * turn);
+}
+
+static unsigned count_wrong_keys(const char *path) {
+    struct store *store = open_as(path, STORE_INTACT_BLOCKS);
+    unsigned n_wrong = 0;
+    for (unsigned n = 0; n < KEYS; n++) {
+        uint8_t key[2];
+        uint64_t seq = 0;
+        replog_status status = store->ops->get_log(store, key_of(key, n), NULL, &seq, NULL);
+        n_wrong += (status ? 0 : seq) != seqs[n];
+    }
+    store_close(store);
+    return n_wrong;
+}
+
+/* An early snapshot makes compactions keep seqs and deletions, as they do above the last level. */
+static void a_damaged_table_of_a_compaction_keeps_its_place_among_the_others(void **state) {
+    (void)state;
+    char path[TMP_DIR_BYTES], tables[TMP_DIR_BYTES];
+    tmp_dir_make(path);
+    tmp_dir_make(tables);
+    struct store *store = open_as(path, STORE_TO_WRITE);
+    for (unsigned n = 0; n < KEYS; n++) {
+        seqs[n] = 0;
+        put(store, n);
+    }
+    const rocksdb_snapshot_t *early = rocksdb_create_snapshot(rocks_of(store)->db);
+    delete_some(store, 0);
+    const struct wal_path older = export_table(store, tables, "000020.sst");
+    for (unsigned n = 0; n < KEYS; n++) {
+        seqs[n] = 2;
+        put(store, n);
+    }
+    const struct wal_path newer = export_table(store, tables, "000010.sst");
+    flip(newer.text, 3);
+    assert_in_range(count_wrong_keys(tables), 0, 8); /* one block */
+    flip(newer.text, 3);
+    assert_int_equal(unlink(older.text), 0);
+    delete_some(store, 1);
+    (void)export_table(store, tables, "000030.sst");
+    flip(newer.text, 3);
+    assert_int_equal(count_wrong_keys(tables), 0);
+    rocksdb_release_snapshot(rocks_of(store)->db, early);
+    store_close(store);
+    tmp_dir_remove(path);
+    tmp_dir_remove(tables);
+}
+
+static void a_get_finds_the_newer_entry_in_the_table_with_the_lower_last_seq(void **state) {
+    (void)state;
+    static const unsigned writes[2][3] = {{0, 1, 1}, {0, 0, KEYS}};
+    char path[TMP_DIR_BYTES], tables[TMP_DIR_BYTES];
+    tmp_dir_make(tables);
+    memset(seqs, 0, sizeof seqs);
+    for (size_t i = 0; i < 2; i++) {
+        tmp_dir_make(path);
+        struct store *store = open_as(path, STORE_TO_WRITE);
+        const rocksdb_snapshot_t *early = rocksdb_create_snapshot(rocks_of(store)->db);
+        for (size_t at = 0; at < 3 && writes[i][at] < KEYS; at++) put(store, writes[i][at]);
+        (void)export_table(store, tables, i ? "000020.sst" : "000010.sst");
+        rocksdb_release_snapshot(rocks_of(store)->db, early);
+        store_close(store);
+        tmp_dir_remove(path);
+    }
+    assert_int_equal(count_wrong_keys(tables), 0);
+    tmp_dir_remove(tables);
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(no_damaged_or_missing_table_makes_a_scan_wrong),
@@ -334,6 +426,8 @@ int main(void) {
         cmocka_unit_test(the_intact_tables_have_no_replaced_one),
         cmocka_unit_test(without_their_list_the_intact_tables_have_each_key_once),
         cmocka_unit_test(a_copy_of_a_table_lacks_only_the_keys_of_its_damaged_blocks),
+        cmocka_unit_test(a_damaged_table_of_a_compaction_keeps_its_place_among_the_others),
+        cmocka_unit_test(a_get_finds_the_newer_entry_in_the_table_with_the_lower_last_seq),
     };
     return cmocka_run_group_tests(tests, fill, finish);
 }
