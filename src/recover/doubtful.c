@@ -1,6 +1,4 @@
-/* Completes a state that may lack entries, so that it opens and can be copied. Reports what the WAL
- * proves to be missing. */
-#include "record/block_parts.h"
+/* Completes a state that may lack entries, so that it opens and can be copied. */
 #include "record/levels.h"
 #include "recover/recover_impl.h"
 #include "state/entries/timer_store.h"
@@ -49,54 +47,7 @@ static replog_status count_timers(struct job *j, struct log_state state, replog_
     return status;
 }
 
-struct unknown {
-    struct unknown_log {
-        char name[REPLOG_MAX_NAME_BYTES + 1];
-        struct seq_range seqs;
-    } * items;
-    size_t n, capacity;
-};
-
-static bool note_unknown(struct unknown *u, struct slice name, const struct block_header *h) {
-    size_t i = 0;
-    while (i < u->n && slice_compare(slice_of_text(u->items[i].name), name)) i++;
-    if (i == u->n) {
-        if (!ARRAY_GROW(u->items, u->n, u->capacity)) return false;
-        u->items[u->n++] = (struct unknown_log){.seqs.from = h->first_seq};
-        memcpy(u->items[i].name, name.data, min_u64(name.size_bytes, REPLOG_MAX_NAME_BYTES));
-    }
-    u->items[i].seqs.to = block_last_seq(h);
-    return true;
-}
-
-/* Reports the blocks that the state has passed, but does not have. */
-static replog_status report_unknown(struct job *j, const struct log_table *logs,
-                                    replog_error *err) {
-    struct unknown u = {0};
-    struct wal_reader *reader = NULL;
-    struct block_header h;
-    const uint8_t *bytes;
-    replog_status status = wal_reader_open(j->wal, wal_first_seq(j->wal), &reader, err);
-    while (!status && !(status = wal_reader_next(reader, j->state_seq, &h, &bytes, err))) {
-        struct part part;
-        for (struct part_walk walk = {0}; !status && parts_next(bytes, &h, &walk, &part);) {
-            const struct named_log *log = log_table_find(logs, part.log);
-            bool is_known = log && h.first_seq <= max_u64(log->state.last_seq, log->state.id);
-            if (part.log.size_bytes && !is_known && !note_unknown(&u, part.log, &h))
-                status = error_no_memory(err, "a list of logs");
-        }
-    }
-    wal_reader_close(reader);
-    for (const struct unknown_log *log = u.items; u.n && log < u.items + u.n; log++)
-        job_report(j,
-                   "log %s, its records among seqs %" PRIu64 " to %" PRIu64
-                   ", also intact ones, unless they were deleted",
-                   log->name, log->seqs.from, log->seqs.to);
-    free(u.items);
-    return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
-}
-
-replog_status doubtful_complete(struct job *j, bool may_lack_table, replog_error *err) {
+replog_status doubtful_complete(struct job *j, replog_error *err) {
     struct log_table *logs = log_table_new();
     if (!logs) return error_no_memory(err, "the table of logs");
     replog_status status = history_load(j->index, logs, err);
@@ -104,7 +55,6 @@ replog_status doubtful_complete(struct job *j, bool may_lack_table, replog_error
     const struct named_log *log;
     for (size_t i = 0; !status && (log = log_table_at(logs, i)); i++)
         status = count_timers(j, log->state, err);
-    if (!status && may_lack_table) status = report_unknown(j, logs, err);
     log_table_free(logs);
     return status;
 }

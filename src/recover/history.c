@@ -11,24 +11,6 @@ struct gaps {
     size_t n, capacity;
 };
 
-/* Sets *index to that of a source, or else to that of its intact blocks, or to NULL. Fails if space
- * or memory is short, because the blocks would otherwise count as lost. */
-static replog_status open_index(const struct job *j, const struct place *s, struct store **index,
-                                replog_error *err) {
-    *index = s->index;
-    if (s->index &&
-        !(s->index->has_unlisted_tables && s->index->ops->applied(s->index) < j->state_seq))
-        return REPLOG_OK;
-    replog_status status =
-        j->io->open_store(j->io->ctx, s->store_dir.text, STORE_INTACT_BLOCKS, index, err);
-    if (status != REPLOG_OK) *index = s->index;
-    return status == REPLOG_RESOURCE_EXHAUSTED ? status : REPLOG_OK;
-}
-
-static void close_index(const struct job *j, const struct place *s, struct store *index) {
-    if (index != s->index) j->io->close_store(j->io->ctx, index);
-}
-
 /* Without a header, all blocks up to the state would become entries of the index. */
 static replog_status begin_runs(struct job *j, const struct run_dir *dir, replog_error *err) {
     struct store_batch batch = {0};
@@ -52,7 +34,7 @@ replog_status history_inherit(struct job *j, replog_error *err) {
         last_file = max_u64(last_file, file);
     }
     struct salvage_job job = {.disk = disk, .index = j->index, .holes = &ignored};
-    replog_status status = own ? open_index(j, own, &job.old, err) : REPLOG_OK;
+    replog_status status = own ? sources_open_index(j, own, &job.old, err) : REPLOG_OK;
     if (status || !job.old) return status ? status : begin_runs(j, &to, err);
     job.old_dir = own->store_dir.text;
     job.may_lack_tables = job.old != own->index;
@@ -60,7 +42,7 @@ replog_status history_inherit(struct job *j, replog_error *err) {
     status = j->r->link_files(run_dir_of(disk, job.old_dir).path, to.path, err);
     if (status == REPLOG_OK) status = runs_salvage(&job, err);
     holes_free(&ignored);
-    close_index(j, own, job.old);
+    sources_close_index(j, own, job.old);
     return status;
 }
 
@@ -154,10 +136,10 @@ static replog_status search_source(const struct job *j, const struct place *s,
     }
     buffer_free(&files);
     struct store *index = NULL;
-    if (status == REPLOG_OK) status = open_index(j, s, &index, err);
+    if (status == REPLOG_OK) status = sources_open_index(j, s, &index, err);
     if (status || !index) return status;
     status = rescue_from_index(rescue, index, &dir, err);
-    close_index(j, s, index);
+    sources_close_index(j, s, index);
     return status;
 }
 

@@ -160,6 +160,7 @@ static replog_status build(struct job *j, replog_error *err) {
         status = io->open_store(io->ctx, j->store_dir.text, STORE_TO_WRITE, &j->index, err);
     if (!status) status = state_copy(j, err);
     state_close(j);
+    if (!status) status = state_complete(j, err);
     if (!status) status = history_inherit(j, err);
     if (!status) status = replay(j, err);
     bool is_accepted = !j->n_missing || j->r->accepts_gaps;

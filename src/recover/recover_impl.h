@@ -50,8 +50,8 @@ struct span {
 
 /* A store, or a second store with the tables of a damaged one. */
 struct reader {
-    struct store *store; /* NULL: the empty state before seq 1 */
-    const char *dir;
+    struct store *store; /* NULL: the empty state */
+    const struct place *place;
     uint64_t seq, whole_seq;
     bool is_sound;            /* false: it has STORE_INTACT_TABLES or a later access */
     uint64_t n_entries, risk; /* of one that is not sound */
@@ -97,6 +97,7 @@ struct job {
     size_t n_lost_keys, lost_keys_capacity;
     struct reader *readers, *start;
     size_t n_readers;
+    const struct place *doubtful; /* of the start, if that may lack the state of a log */
 };
 
 static inline struct slice slice_of(const struct buffer *b) {
@@ -115,6 +116,11 @@ replog_status sources_lock(struct job *j, replog_error *err);
 replog_status sources_open(struct job *j, replog_error *err);
 /* Takes the level and this member's number from a CONFIG. */
 void sources_note_config(struct job *j, const struct config *config);
+/* Sets *index to that of a source, or else to that of its intact blocks, or to NULL. Fails if space
+ * or memory is short, because the blocks would otherwise count as lost. */
+replog_status sources_open_index(const struct job *j, const struct place *s, struct store **index,
+                                 replog_error *err);
+void sources_close_index(const struct job *j, const struct place *s, struct store *index);
 void sources_close(struct job *j); /* keeps the locks */
 
 /* ---- best_log.c */
@@ -135,6 +141,8 @@ replog_status state_choose(struct job *j, replog_error *err);
 /* Fills the new index with that state, without the blocks of named logs. Needs the new WAL. */
 replog_status state_copy(struct job *j, replog_error *err);
 void state_close(struct job *j);
+/* Brings the states of the logs up to state_seq, after state_close. */
+replog_status state_complete(struct job *j, replog_error *err);
 
 /* ---- answers.c */
 
@@ -159,7 +167,13 @@ replog_status answers_decide(const struct job *j, const struct reader *start, en
 /* ---- doubtful.c */
 
 /* Needs the new index and the new WAL. */
-replog_status doubtful_complete(struct job *j, bool may_lack_table, replog_error *err);
+replog_status doubtful_complete(struct job *j, replog_error *err);
+
+/* ---- unlisted.c */
+
+/* Derives lost and outdated states of logs from their blocks. `index` is that of j->doubtful,
+ * or NULL. */
+replog_status unlisted_restore(struct job *j, struct store *index, replog_error *err);
 
 /* ---- new_log.c */
 

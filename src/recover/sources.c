@@ -178,6 +178,22 @@ replog_status sources_open(struct job *j, replog_error *err) {
     return status;
 }
 
+replog_status sources_open_index(const struct job *j, const struct place *s, struct store **index,
+                                 replog_error *err) {
+    *index = s->index;
+    if (s->index &&
+        !(s->index->has_unlisted_tables && s->index->ops->applied(s->index) < j->state_seq))
+        return REPLOG_OK;
+    replog_status status =
+        j->io->open_store(j->io->ctx, s->store_dir.text, STORE_INTACT_BLOCKS, index, err);
+    if (status != REPLOG_OK) *index = s->index;
+    return status == REPLOG_RESOURCE_EXHAUSTED ? status : REPLOG_OK;
+}
+
+void sources_close_index(const struct job *j, const struct place *s, struct store *index) {
+    if (index != s->index) j->io->close_store(j->io->ctx, index);
+}
+
 void sources_close(struct job *j) {
     for (size_t i = 0; i < j->n_sources; i++) {
         if (j->sources[i].index) j->io->close_store(j->io->ctx, j->sources[i].index);

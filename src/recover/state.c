@@ -8,6 +8,7 @@
  * reported, and its keys are fetched one by one, because a get passes most damaged blocks. Without
  * a sound store, all entries are fetched like that (answers.c). */
 #include "recover/recover_impl.h"
+#include "runs/salvage.h"
 
 enum { BATCH_BYTES = 1 << 20, SHOWN_BYTES = 64 };
 /* The cost of a start is the sum of these, and of its risk. */
@@ -265,6 +266,7 @@ static void note_missing(struct merge *m, struct slice from, struct slice to) {
     m->cost += m->section == catalog ? max_u64(m->get_cost, COST_OF_GETS) : COST_OF_RANGE;
     if (!m->to || !m->section->what) return;
     flush(m);
+    if (m->section == catalog) m->j->doubtful = m->start->place;
     if ((m->section == log_keys || m->section == sections) &&
         !keys_note_lost(m->j, m->section == log_keys, from, to))
         (void)error_no_memory(&m->failure, "a key");
@@ -342,7 +344,7 @@ static void merge_meta(struct merge *m) {
     wal_base_config(m->j->wal, &config.config);
     config.config.level = m->j->level;
     apply_put_config(&m->batch, &config);
-    (void)start->ops->meta_each(start, put_meta, m, NULL);
+    if (start) (void)start->ops->meta_each(start, put_meta, m, NULL);
 }
 
 static replog_status merge(struct merge *m, replog_error *err) {
@@ -351,7 +353,7 @@ static replog_status merge(struct merge *m, replog_error *err) {
         m->section = &sections[i];
         merge_section(m);
     }
-    if (m->start->store) merge_meta(m);
+    if (m->start->seq) merge_meta(m);
     flush(m);
     store_batch_free(&m->batch);
     return m->failure.status ? error_copy(err, &m->failure) : REPLOG_OK;
@@ -360,14 +362,14 @@ static replog_status merge(struct merge *m, replog_error *err) {
 /* ---- Choosing the start: the one that reaches furthest, then the cheapest, then the newest */
 
 /* A state without a durable seq may be an unfinished copy. */
-static void add_reader(struct job *j, struct store *store, const char *dir, bool is_sound) {
+static void add_reader(struct job *j, struct store *store, const struct place *s, bool is_sound) {
     struct runs_header header;
     struct reader *r = &j->readers[j->n_readers++];
     bool has_header = runs_header_get(store, &header, NULL) == REPLOG_OK;
     uint64_t seq = has_header && !header.whole_seq ? 0 : store->ops->applied(store);
     uint64_t whole_seq = has_header ? min_u64(header.whole_seq, seq) : seq;
     bool has_ends = has_header && best_log_reach(j, whole_seq) >= seq;
-    *r = (struct reader){store, dir, seq, whole_seq, is_sound, .has_ends = has_ends};
+    *r = (struct reader){store, s, seq, whole_seq, is_sound, .has_ends = has_ends};
 }
 
 static replog_status choose_from(struct job *j, size_t first, uint64_t *cost, replog_error *err) {
@@ -400,7 +402,7 @@ static struct reader *add_tables(struct job *j, const struct place *s, enum stor
     replog_status status = j->io->open_store(j->io->ctx, s->store_dir.text, access, &store, &err);
     if (status == REPLOG_RESOURCE_EXHAUSTED) *failure = err;
     if (status != REPLOG_OK) return NULL;
-    add_reader(j, store, s->store_dir.text, false);
+    add_reader(j, store, s, false);
     struct reader *r = &j->readers[j->n_readers - 1];
     if (store->ops->scan_open(store, NULL, &scan, &(uint64_t){0}, NULL)) return r;
     while (store->ops->scan_next(scan, &(struct store_op){0}, NULL) == REPLOG_OK) r->n_entries++;
@@ -439,6 +441,19 @@ static replog_status add_unsound_readers(struct job *j, replog_error *err) {
     return failure.status ? error_copy(err, &failure) : REPLOG_OK;
 }
 
+/* Begins with no entry, before the last stretch of the WAL. The runs then supply the logs. */
+static void choose_runs(struct job *j) {
+    uint64_t last_file = 0;
+    for (const struct place *s = j->sources; s < j->sources + j->n_sources; s++) {
+        uint64_t file = s->has_store ? runs_last_file(j->io->disk, s->store_dir.text) : 0;
+        if (file <= last_file || !j->end.seq) continue;
+        uint64_t seq = best_log_reach_back(j, j->end.seq);
+        *j->start = (struct reader){NULL, s, seq, seq, .risk = RISK_OF_LOST_BULK, .has_ends = true};
+        j->tail_seq = j->end.seq;
+        last_file = file;
+    }
+}
+
 replog_status state_choose(struct job *j, replog_error *err) {
     const struct place *const end = j->sources + j->n_sources;
     uint64_t cost = 0;
@@ -447,12 +462,13 @@ replog_status state_choose(struct job *j, replog_error *err) {
     j->readers[j->n_readers++] = (struct reader){.is_sound = true, .has_ends = true};
     j->tail_seq = best_log_reach(j, 0);
     for (const struct place *s = j->sources; s < end; s++)
-        if (s->index && has_state(j, s)) add_reader(j, s->index, s->store_dir.text, true);
+        if (s->index && has_state(j, s)) add_reader(j, s->index, s, true);
     size_t n_sound = j->n_readers;
     replog_status status = choose_from(j, 1, &cost, err);
     bool is_enough = !cost && j->tail_seq >= max_u64(max_u64(j->end.seq, j->known_seq), 1);
     if (!status && !is_enough) status = add_unsound_readers(j, err);
     if (status == REPLOG_OK) status = choose_from(j, n_sound, &cost, err);
+    if (!j->tail_seq) choose_runs(j);
     j->state_seq = j->start->seq;
     j->whole_seq = j->start->has_ends ? j->start->whole_seq : j->state_seq;
     for (const struct reader *r = j->readers; r < j->readers + j->n_readers; r++)
@@ -501,7 +517,7 @@ replog_status state_copy(struct job *j, replog_error *err) {
             j,
             "the proof that %s is whole at seq %" PRIu64 ": if a table is lost, keys, logs, "
             "users and ACLs may be missing, outdated, or back after their deletion. Copy the directories before you accept that",
-            j->start->dir, j->state_seq);
+            j->start->place->store_dir.text, j->state_seq);
     replog_status status = merge(&(struct merge){.j = j, .start = j->start, .to = j->index}, err);
     if (status == REPLOG_OK) status = j->index->ops->write(j->index, NULL, 0, j->state_seq, err);
     if (!status && !j->start->is_sound && !keys_note_lost(j, false, sections->from, sections->to))
@@ -510,16 +526,24 @@ replog_status state_copy(struct job *j, replog_error *err) {
     if (!status && j->start->risk >= COST_OF_DOUBT &&
         !keys_note_lost(j, true, log_keys->from, log_keys->to))
         status = error_no_memory(err, "a key");
-    if (status == REPLOG_OK) status = keys_replay(j, err);
-    if (status == REPLOG_OK && j->whole_seq != j->state_seq) status = store_ends(j, err);
-    return status || !j->n_missing || !j->state_seq
-               ? status
-               : doubtful_complete(j, !j->start->is_sound, err);
+    if (!j->start->is_sound) j->doubtful = j->start->place;
+    return status ? status : keys_replay(j, err);
+}
+
+replog_status state_complete(struct job *j, replog_error *err) {
+    struct store *index = NULL;
+    replog_status status =
+        j->doubtful ? sources_open_index(j, j->doubtful, &index, err) : REPLOG_OK;
+    if (!status && j->doubtful) status = unlisted_restore(j, index, err);
+    if (index) sources_close_index(j, j->doubtful, index);
+    if (!status && j->whole_seq != j->state_seq) status = store_ends(j, err);
+    return status || !j->n_missing || !j->state_seq ? status : doubtful_complete(j, err);
 }
 
 void state_close(struct job *j) {
     for (size_t i = 0; i < j->n_readers; i++)
-        if (!j->readers[i].is_sound) j->io->close_store(j->io->ctx, j->readers[i].store);
+        if (!j->readers[i].is_sound && j->readers[i].store)
+            j->io->close_store(j->io->ctx, j->readers[i].store);
     free(j->readers);
     j->readers = j->start = NULL;
     j->n_readers = 0;

@@ -393,6 +393,76 @@ def table_of(node: Node, value: bytes) -> pathlib.Path:
     return max(p for p in pathlib.Path(node.dir).glob("store/*.sst") if value in p.read_bytes())
 
 
+def test_the_runs_and_the_wal_replace_the_lost_entries_of_logs(t: Test) -> None:
+    """Only the second of three tables has the log UNIQUE, and the end of the log `plain`. The WAL
+    has a gap there."""
+    c = t.cluster(1, ["--scrub", "off"], calm=True)
+    c.cli("log", "create", "plain").ok()
+    for logs in (["plain", ""], ["UNIQUE", "erased", "plain"], [""]):
+        if "UNIQUE" in logs:
+            for log in ("UNIQUE", "erased", "small"):
+                c.cli("log", "create", log).ok()
+        for log in logs:
+            write(c, log, f"key{len(logs)}-", 300)
+        if "UNIQUE" in logs:
+            c.cli("log", "delete", "erased").ok()
+            write(c, "small", "key", 1)
+        wanted = stop(t, c)
+        start(t, c[1])
+    c.stop()
+    os.truncate(table_of(c[1], b"UNIQUE"), 100)
+    damage(c[1], "wal/*.seg", value_of(wanted, "UNIQUE", b"key3-0100"))
+    check(any("log UNIQUE, its settings" in line for line in accept(t, c[1])), "the log is named")
+    c = start(t, c[1])
+    got = content(Logs(t, c[1]))
+    equal([log[0] for log in got["logs"]], [log[0] for log in wanted["logs"]], "the logs")
+    for log in ("UNIQUE", "plain", "small"):
+        for part in (f"records of {log!r}", f"keys of {log!r}"):
+            equal(got[part], wanted[part], part)
+    write(c, "UNIQUE", "after", 10)
+    c.cli("verify").ok()
+
+
+def test_the_runs_and_the_wal_outlast_all_tables(t: Test) -> None:
+    c = filled(t, 1)
+    wanted = stop(t, c)
+    for table in pathlib.Path(c[1].dir).glob("store/*.sst"):
+        table.unlink()
+    lines = accept(t, c[1])
+    check(any("log keyed, its settings" in line for line in lines), "the log is named")
+    c = start(t, c[1])
+    gaps = [range(int(first), int(last) + 1) for first, last in re.findall(
+        r"(?m)^log keyed, .*among seqs (\d+) to (\d+)", "\n".join(lines))]  # small runs in tables
+    keys = {key for key in wanted["keys of 'keyed'"] if not any(key[1] in gap for gap in gaps)}
+    scan = Logs(t, c[1]).open("Scan", log="keyed")
+    got = {(p.key, p.seq, p.value) for m in scan for p in m.pairs}
+    sound(got <= keys and len(got) > 900, f"{len(got)} of {len(keys)} keys")
+    equal({key for key, *_ in keys - got} - {b"dropped", b"k"}, set(), "lost keys of large runs")
+    check("gone" not in c.cli("log", "list").ok().text, "a deleted log stays deleted")
+
+
+def test_a_damaged_entry_loses_no_record_or_key_of_its_log(t: Test) -> None:
+    """The first log has only keys left, so nothing has its name."""
+    c = t.cluster(1, OPTIONS, calm=True)
+    names = [random.randbytes(20).hex() for _ in range(2)]
+    for name in names:
+        c.cli("log", "create", name).ok()
+        write(c, name, "key", 300)
+    c.cli("--log", names[0], "truncate", "--upto", c.status()["last_seq"]).ok()
+    write(c, "", "pad", 100)  # these lie in the first block, without which no store opens
+    carry(Logs(t, c[1]), c[1], c.status()["last_seq"])
+    wanted = stop(t, c)
+    damage(c[1], "store/*.sst", names[0][10:30].encode())
+    accept(t, c[1])
+    got = content(Logs(t, start(t, c[1])[1]))
+    for part in (f"records of {names[1]!r}", f"keys of {names[1]!r}"):
+        equal(got[part], wanted[part], part)
+    (log_id,) = (log[1] for log in wanted["logs"] if log[0] == names[0])
+    keys = got[f"keys of 'recovered.{log_id}'"]
+    sound(set(keys) <= set(wanted[f"keys of {names[0]!r}"]) and len(keys) > 280,
+          f"{len(keys)} keys of the log without a name")
+
+
 def with_changed_keys(t: Test, size: int = 3,
                       later_tables: int = 0) -> tuple[Cluster, dict[str, Any]]:
     """Returns stopped members, whose newer tables replace and delete keys of older ones."""

@@ -8,7 +8,6 @@
 #include "state/entries/visibility.h"
 
 enum {
-    KIND = 'i',
     KEY_BYTES = HISTORY_PREFIX_BYTES + 8,
     SUMMARY_BYTES = 16,
     MAX_SKIPPED_SLABS = 16384, /* in one call */
@@ -21,7 +20,7 @@ struct kept_key {
 };
 
 static struct slice make_key(struct kept_key *key, uint64_t log_id, uint64_t offset) {
-    return history_number_key(key->bytes, KIND, log_id, offset);
+    return history_number_key(key->bytes, COMPACTION_KEPT, log_id, offset);
 }
 
 static struct slice make_summary_key(struct kept_key *key, uint64_t log_id, uint64_t offset) {

@@ -30,6 +30,8 @@
 #include "state/compaction/lookahead.h"
 #include "state/entries/store_batch.h"
 
+enum { COMPACTION_KEPT = 'i' };
+
 /* Adds the effect of the KEEP at `seq`. */
 void compaction_apply(struct store_batch *b, uint64_t seq, const struct log_record *keep);
 /* Adds the records of the IMPORT at `seq`, and their keys if the log has a view. */
