@@ -214,3 +214,15 @@ def test_every_member_lists_what_consumers_hold_back(t: Test) -> None:
     check(b"1K; consumers hold back 6." in run(c, "log list").ok().out, "the table")
     run(c, "--log short read --consumer mailer").ok()
     equal(listed(c)["short"]["held_bytes"], 0, "held bytes after the read")
+
+
+def test_the_size_of_a_log_includes_its_keys(t: Test) -> None:
+    c = t.cluster(1)
+    run(c, "log create orders").ok()
+    lines = "".join(f"key{i}\t{os.urandom(200).hex()}\n" for i in range(500))
+    run(c, "--log orders append --file -", lines.encode()).ok()
+    run(c, "checkpoint").ok()
+    wait(lambda: listed(c)["orders"]["key_bytes"], 10, "the keys are measured")
+    log = listed(c)["orders"]
+    size = f"{(log['bytes'] + log['key_bytes']) / 1024:.1f} KiB"
+    check(re.search(rf"orders +{size} +~", table := run(c, "log list").ok().out.decode()), table)

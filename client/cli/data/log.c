@@ -31,7 +31,7 @@ const char help_log[] =
     "  set     changes the given settings, and prints what that drops\n"
     "  list    shows the size, records, records per second, lag and retention of each log\n"
     "          whose name begins with PREFIX. It does not show the default log. KEYS\n"
-    "          estimates the disk space of its keys and values, in addition to SIZE.\n"
+    "          estimates the part of SIZE that its keys and values take.\n"
     "          Waiting timers follow the retention, with their size and lateness\n"
     "  delete  deletes a log with its records, keys, timers and consumers. This cannot\n"
     "          be undone\n"
@@ -166,7 +166,7 @@ static void put_row(struct buffer *b, const replog_log_info *log, int name_width
     buffer_printf(b,
                   table_is_open() ? "%-*s\t%s\t%s\t%" PRIu64 "\t%" PRIu64 "/s\t%s\t"
                                   : "%-*s %11s %11s %12" PRIu64 " %8" PRIu64 "/s %10s  ",
-                  name_width, log->name, cli_format_size("", log->bytes, size),
+                  name_width, log->name, cli_format_size("", log->bytes + log->key_bytes, size),
                   log->settings.no_kv ? "-" : cli_format_size("~", log->key_bytes, keys),
                   log->records, log->records_per_s, lag);
     put_settings(b, &log->settings);
