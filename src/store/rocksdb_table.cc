@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <functional>
 #include <memory>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -223,7 +224,9 @@ struct comparison {
         constexpr size_t step = 256;
         if (versions.empty() || versions.back().user_key <= key)
             has_failed |= !rocksdb::GetAllKeyVersions(db.get(), key, "\xff", step, &versions).ok();
-        return std::ranges::equal_range(versions, key, {}, &rocksdb::KeyVersion::user_key);
+        constexpr auto key_of = &rocksdb::KeyVersion::user_key;
+        return std::span(std::ranges::lower_bound(versions, key, {}, key_of),
+                         std::ranges::upper_bound(versions, key, {}, key_of));
     }
 
     bool is_hidden_wrongly(const std::string &key, const rocksdb::Slice &value) {
