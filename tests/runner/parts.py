@@ -51,7 +51,7 @@ THREAD_TESTS = ["test_client_producer", "test_replica_threads", "test_runs_store
 # These take longer than all other unit tests together. --ci runs the first group optimised.
 WITHOUT_ASAN = [
     "test_raft_random", "test_state_compaction",
-    *(f"test_replica_{name}" for name in ("cluster", "logs", "slow", "times")),
+    *(f"test_replica_{name}" for name in ("cluster", "damage", "logs", "slow", "times")),
     *(f"test_wal_{name}" for name in (
         "begin_again", "contract", "crash", "damage", "name", "recovery", "repair", "salvage",
         "standalone_crash"))]

@@ -17,9 +17,10 @@ from slow_tests import SLOW, slow_seconds
 from steps import Steps
 
 # The sums of the tests' seconds, and of their processor time. Three or four tests run at once.
-BUDGETS = {"cluster": (1300, 480), "crossings": (80, 36), "releases": (430, 220)}
+BUDGETS = {"cluster": (1200, 420), "crossings": (80, 42), "releases": (370, 210)}
 # In CI, even if they do not fit.
-REQUIRED = re.compile(r"manual\.the_reference_of_commands_is_current|old_data\..*")
+REQUIRED = re.compile(r"manual\.the_reference_of_commands_is_current|old_data\..*"
+                      r"|rolling\.level_3_.*0_8|command_line\.scripts_get_the_same_results")
 LANGUAGE = re.compile(r"_in_(c|python|aio|node)$")
 HEADER = """\
 # The tests that tests/run.sh leaves to --long because of their time, with their seconds.
