@@ -19,12 +19,13 @@ FLOOD = ("--clients", 50, "--inflight", 4, "--batch", 100)
 ALONE = "p99 of a light producer alone, ms"
 FAIR = "next to a flood of 50 connections, against alone"
 UNSHARED = "the same, if both have one client id, and so one share"
-BOUND = f"next to that flood with a quota of {QUOTA_MIB} MiB/s, against alone"
+BOUND = {mib: f"next to that flood with a quota of {mib} MiB/s, against alone"
+         for mib in (1, QUOTA_MIB)}
 STEADY = f"next to one client that sends {QUOTA_MIB} MiB/s by itself, against alone"
 KEPT = "rate of the flood with two shares, against one"
 RATES = {1: "rate of 1 connection, against its quota", 100: "the same for 100 connections"}
 UNBOUND = "single appends with 10,000 quotas that do not bind, against none"
-ROWS = (ALONE, FAIR, UNSHARED, KEPT, BOUND, STEADY, *RATES.values(), UNBOUND)
+ROWS = (ALONE, FAIR, UNSHARED, KEPT, *BOUND.values(), STEADY, *RATES.values(), UNBOUND)
 
 
 def begin(s: brokers.Replog, port: str, client: str, seconds: float, *args: object) -> Load:
@@ -43,8 +44,8 @@ def light_ms(s: brokers.Replog, port: str) -> float:
 
 
 @contextlib.contextmanager
-def quota(s: brokers.Replog, *who: str) -> Iterator[None]:
-    s.members.run("quota", "set", *who, "--produce", QUOTA_MIB * MIB)
+def quota(s: brokers.Replog, mib: int, *who: str) -> Iterator[None]:
+    s.members.run("quota", "set", *who, "--produce", mib * MIB)
     yield
     s.members.run("quota", "delete", *who)
 
@@ -76,8 +77,9 @@ def neighbours(s: brokers.Replog, port: str) -> Iterator[tuple[str, float]]:
     yield ALONE, alone_ms
     steady = ("--rate", 100, "--batch", 1, "--size", QUOTA_MIB * MIB // 100)
     yield STEADY, flooded("flood", *steady)[0]
-    with quota(s, "--client", "flood"):
-        yield BOUND, flooded("flood", *FLOOD)[0]
+    for mib, row in BOUND.items():
+        with quota(s, mib, "--client", "flood"):
+            yield row, flooded("flood", *FLOOD)[0]
     fair, unshared = flooded("flood", *FLOOD), flooded("light", *FLOOD)
     yield from ((FAIR, fair[0]), (UNSHARED, unshared[0]), (KEPT, fair[1] / unshared[1]))
 
@@ -89,7 +91,7 @@ def limits(s: brokers.Replog, port: str) -> Iterator[tuple[str, float]]:
 
     brokers.new_topic(s)
     for n, row in RATES.items():
-        with quota(s, "--user", "ANONYMOUS"):
+        with quota(s, QUOTA_MIB, "--user", "ANONYMOUS"):
             report = run(s, port, "bound", 30, "--clients", n, "--inflight", 4, "--batch", 16,
                          "--warmup", 3)
         yield row, report["records_per_s"] * 1024 / (QUOTA_MIB * MIB)
