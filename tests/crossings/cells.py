@@ -182,6 +182,8 @@ def refused_without_force(row, rows):
 
 
 def all_groups_begin_again(row, rows):
+    """The members join again before the next cell. If it deleted their topic during a rebalance,
+    librdkafka 2.0 would begin the new one at the cached start of the old one."""
     for other in filter(lambda r: r.log.undecided, rows):
         row.stage.cli("log", "delete", GROUP_LOG, "--force").fails("open transactions")
         other.commit()
@@ -190,6 +192,8 @@ def all_groups_begin_again(row, rows):
     for other in rows:
         for log in other.logs:
             log.commits.clear()
+    for member in filter(None, (other.member for other in rows)):
+        member.catch_up()
 
 
 # ---- Copy
