@@ -1,11 +1,12 @@
-"""Tests a leader whose store lacks the entry of an abort, before its scrub has found that."""
+"""Tests stores that lack the entry of an abort."""
 
 import pathlib
+import random
 import struct
 
 import pytest
-from harness import becomes, equal, wait
-from kafka_clusters import add_port, connect, kafka_cluster
+from harness import becomes, check, equal, wait
+from kafka_clusters import add_port, bootstrap, connect, kafka_cluster
 from kafka_transactions import Producer
 from many_logs import carry
 from named_logs import SMALL_WAL, Logs
@@ -45,3 +46,24 @@ def test_an_aborted_record_replaces_no_committed_one(t, loses_abort):
         equal([r["value"] for r in new.cli("--log", "a", "read", "--kept").ok().json],
               ["good", "last"], "the committed records")
     equal(new.cli("--log", "a", "get", "k").ok().json[0]["value"], "good", "the key")
+
+
+def test_a_log_that_is_derived_from_its_runs_commits_no_aborted_record(t):
+    c = kafka_cluster(t, 1, SMALL_WAL)
+    p = Producer(connect(c).create("a")).init()
+    good, aborted = (random.randbytes(5000).hex() for _ in range(2))  # too large for a table
+    p.write("a", f"k={aborted}").abort()
+    p.write("a", f"k={good}").commit()
+    (logs := Logs(t, c[1])).create("busy")
+    carry(logs, c[1], logs.put("", b"k"))
+    c.stop()
+    for table in pathlib.Path(c[1].dir).glob("store/*.sst"):
+        table.unlink()
+    text = t.run(t.replog, "recover", c[1].dir, "--accept-gaps", timeout=90).ok().text
+    check("log a, the outcomes of its transactions" in text, text)
+    c.start().leader()
+    equal(c.cli("--log", "a", "read").fails("wrong number of transactions").json, [], "the records")
+    c.cli("--log", "a", "get", "k").fails()
+    result = t.run("kcat", "-b", bootstrap(c), "-C", "-e", "-q", "-t", "a",
+                   "-X", "isolation.level=read_uncommitted").ok()
+    equal(result.out.decode().split(), [aborted, good], "the records that the advice copies")

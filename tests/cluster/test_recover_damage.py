@@ -450,6 +450,7 @@ def test_a_damaged_entry_loses_no_record_or_key_of_its_log(t: Test) -> None:
         write(c, name, "key", 300)
     c.cli("--log", names[0], "truncate", "--upto", c.status()["last_seq"]).ok()
     write(c, "", "pad", 100)  # these lie in the first block, without which no store opens
+    c.cli("log", "create", "busy").ok()
     carry(Logs(t, c[1]), c[1], c.status()["last_seq"])
     wanted = stop(t, c)
     damage(c[1], "store/*.sst", names[0][10:30].encode())
@@ -461,6 +462,26 @@ def test_a_damaged_entry_loses_no_record_or_key_of_its_log(t: Test) -> None:
     keys = got[f"keys of 'recovered.{log_id}'"]
     sound(set(keys) <= set(wanted[f"keys of {names[0]!r}"]) and len(keys) > 280,
           f"{len(keys)} keys of the log without a name")
+
+
+def test_a_damaged_entry_spares_the_records_that_compaction_has_kept(t: Test) -> None:
+    c, name = t.cluster(1, OPTIONS, calm=True), random.randbytes(20).hex()
+    c.cli("topic", "create", name, "--config", "cleanup.policy=compact").ok()
+    write(c, name, "kept", 300)
+    c.cli("--log", name, "truncate", "--upto", c.status()["last_seq"]).ok()
+    wait(lambda: not c.cli("log", "list", name).ok().json[0]["records"], 20, "the compaction")
+    write(c, name, "later", 300)
+    write(c, "", "pad", 100)
+    c.cli("log", "create", "busy").ok()
+    carry(Logs(t, c[1]), c[1], c.status()["last_seq"])
+    wanted = c.cli("--log", name, "read", "--kept").ok().json
+    c.stop()
+    damage(c[1], "store/*.sst", name[10:30].encode())
+    lines = accept(t, c[1])
+    got = start(t, c[1]).cli("--log", name, "read", "--kept").ok().json
+    check(any("records that compaction has kept" in line for line in lines), f"{lines}")
+    sound(len(got) > 400, f"{len(got)} of 600 records: the block has only the first slab")
+    equal(got, wanted[-len(got):], "the records")
 
 
 def with_changed_keys(t: Test, size: int = 3,
