@@ -57,11 +57,12 @@ static replog_status find_base(struct wal *wal, uint64_t upto, struct wal_pos *b
 
 /* Does the same as find_base in a segment with damage. A block proves its own end, and that of the
  * block before it, which may be damaged. */
-static replog_status find_base_near_damage(const struct wal *wal, const struct wal_segment *segment,
+static replog_status find_base_near_damage(struct wal *wal, const struct wal_segment *segment,
                                            uint64_t upto, struct wal_pos *base, replog_error *err) {
     struct salvage_reader *reader = NULL;
     struct salvage_segment source = {&segment->header, segment->write_end, segment->last,
                                      wal->manifest.base};
+    bool is_exact = false;
     if (segment->header.prev.seq > base->seq) *base = segment->header.prev;
     replog_status status = salvage_reader_open_segment(wal->disk, wal->dir, &source, &reader, err);
     while (!status) {
@@ -72,10 +73,11 @@ static replog_status find_base_near_damage(const struct wal *wal, const struct w
         uint64_t before = h.first_seq - 1, last = block_last_seq(&h);
         if (before > base->seq)
             *base = (struct wal_pos){before, term_runs_term_at(&wal->runs, before), h.prev_chain};
-        if (last > upto) break;
+        if ((is_exact = last > upto)) break;
         *base = (struct wal_pos){last, h.term, h.hash};
     }
     salvage_reader_close(reader);
+    wal->is_trim_short = !is_exact && base->seq < upto;
     return status == REPLOG_RESOURCE_EXHAUSTED ? status : REPLOG_OK;
 }
 
@@ -149,6 +151,7 @@ replog_status wal_trim_head(struct wal *wal, uint64_t upto, const struct config 
     replog_status status = wal_check_writable(wal, err);
     if (status) return status;
     struct manifest manifest = wal->manifest;
+    wal->is_trim_short = false;
     if (upto > wal->durable.seq) upto = wal->durable.seq;
     if (upto <= manifest.base.seq) return REPLOG_OK;
     status = round_down(wal, upto, &manifest.base, err);
@@ -163,6 +166,10 @@ replog_status wal_trim_head(struct wal *wal, uint64_t upto, const struct config 
     if (!status) status = drop_head(wal, removed, err);
     free(removed);
     return status;
+}
+
+bool wal_is_trim_short(const struct wal *wal) {
+    return wal->is_trim_short;
 }
 
 /* ---- Unused parts of files. The size of a file shows that it was cut, also after a restart. */

@@ -55,6 +55,7 @@ struct wal {
     char *dir;
     uint32_t segment_bytes, pool_segments;
     bool read_only, buffered;
+    bool is_trim_short;
     struct disk_lock *lock, *vote_lock; /* of the files LOCK and VOTE */
 
     struct mutex mutex;

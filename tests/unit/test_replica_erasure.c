@@ -151,6 +151,23 @@ static void a_deleted_log_is_erased_although_all_members_keep_restarting(void **
     assert_int_equal(files_with_secret(), 0);
 }
 
+static void an_erasure_repeats_a_trim_that_read_errors_have_kept_short(void **state) {
+    (void)state;
+    uint64_t seq = append(NULL, 1, 'S', 100), id = world_leader(w, 10000) % w->n + 1;
+    (void)append(NULL, 2, 'k', 100);
+    assert_true(world_settle(w, 5000));
+    world_crash(w, id); /* empties its cache */
+    world_start(w, id);
+    assert_true(world_settle(w, 5000));
+    sim_member_fail_reads(sim_member(w->sim, id), SIM_LOG_DIR "/0");
+    (void)succeeds((struct core_event){.type = CORE_EV_TRUNCATE, .truncate.upto = seq});
+    world_run(w, 1000);
+    sim_member_fail_reads(sim_member(w->sim, id), "");
+    assert_true(wal_base(replica_log(sim_member(w->sim, id)->replica)).seq < seq);
+    world_run(w, 5 * ERASE_MS / 2);
+    assert_int_equal(files_with_secret(), 0);
+}
+
 static void note_last_change(const replog_record *r, void *change) {
     if (r->op == REPLOG_OP_LOG) *(enum log_change *)change = log_record_peek(r->value).change;
 }
@@ -223,6 +240,7 @@ int main(void) {
     const struct CMUnitTest tests[] = {
         TEST(a_truncated_default_log_is_erased_and_stays_in_the_wal),
         TEST(old_groups_are_erased_from_a_reused_file),
+        TEST(an_erasure_repeats_a_trim_that_read_errors_have_kept_short),
         TEST(a_deleted_log_is_erased_although_all_members_keep_restarting),
         TEST(no_block_of_a_deleted_log_is_copied_for_its_view),
         TEST(a_record_that_is_deleted_from_within_a_batch_loses_its_key),

@@ -25,7 +25,7 @@ bool checkpoint_drop(struct core *c, uint64_t upto, struct core_effects *fx);
 void checkpoint_advance(struct core *c, struct core_effects *fx);
 void checkpoint_applied(struct core *c, uint64_t bytes);
 void checkpoint_flushed(struct core *c, uint64_t seq);
-void checkpoint_trimmed(struct core *c);
+void checkpoint_trimmed(struct core *c, bool is_short);
 /* Processes the checkpoint fields in a message of the leader. */
 void checkpoint_from_leader(struct core *c, const struct peer_msg *msg, struct core_effects *fx);
 /* Fails all waiting calls, because this member has stepped down. */

@@ -38,8 +38,9 @@ void erasure_tick(struct core *c) {
         e->looks_ms = c->now_ms + c->options.erase_ms / LOOKS;
     if (is_looking && ages_find(&c->times.ages, c->options.erase_ms, c->now_ms) > e->round.seq)
         begin(c, false);
+    uint64_t trimmed_seq = c->checkpoints.retrim_ms ? c->log.base.seq : c->checkpoints.trim_done;
     bool is_ready = !c->seeding.is_needed && c->replay.applied_seq >= e->round.seq &&
-                    c->checkpoints.trim_done >= e->round.base_seq;
+                    trimmed_seq >= e->round.base_seq;
     if (!is_ready || (e->ready.seq == e->round.seq && e->ready.is_urgent >= e->round.is_urgent))
         return;
     e->ready = e->round;

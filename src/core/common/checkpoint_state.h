@@ -74,6 +74,8 @@ struct checkpointing {
     uint64_t drop_requested;
     /* `upto` of the last TRIM_HEAD effect, and of the last effect that was completed. */
     uint64_t trim_ordered, trim_done;
+    /* That one has left blocks, and an erasure may repeat it from this time on; 0: it has not. */
+    uint64_t retrim_ms;
     /* Until then, only CORE_EV_CHECKPOINT and CORE_EV_CHECKPOINT_NOW append a CHECKPOINT record. */
     uint64_t quiet_until_ms;
     /* The default log up to carried_seq is no longer needed in the WAL once all stores have the
