@@ -167,7 +167,8 @@ static replog_status search_store(struct traces *t, struct store *index, replog_
 
 typedef bool block_fn(struct traces *t, const struct block_header *h, const uint8_t *bytes);
 
-/* Finds what was created and dropped. The replay repeats the trims after the state. */
+/* Notes the creations, deletions and trims of logs in a block. Ignores trims after state_seq,
+ * because the replay applies those. */
 static bool take_changes(struct traces *t, const struct block_header *h, const uint8_t *bytes) {
     const struct slice name =
         h->flags & BLOCK_LOG ? block_log_name(bytes, h->length) : (struct slice){0};
