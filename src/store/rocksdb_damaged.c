@@ -129,7 +129,7 @@ static bool copy_table(const struct search *s, const struct damaged_table *t) {
 
 static replog_status cannot_copy(const char *dir, replog_error *err) {
     return error_set(err, REPLOG_RESOURCE_EXHAUSTED,
-                     "store: cannot copy a damaged table to %s: free some disk space", dir);
+                     "store: cannot copy a damaged table to %s: the disk is full, or fails", dir);
 }
 
 replog_status rocks_copy_damaged(const char *dir, bool omits_newest, struct damaged_tables *d,

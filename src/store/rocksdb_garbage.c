@@ -5,6 +5,7 @@
  * The entry 'c' has the large ranges, as pairs of struct range_key. After a restart, the space of
  * the others returns with the next purge. */
 #include "base/check.h"
+#include "base/error.h"
 #include "store/rocksdb_impl.h"
 
 enum {
@@ -242,6 +243,24 @@ replog_status rocks_sink_garbage(struct store_rocksdb *r, uint64_t total_bytes, 
     for (; status != REPLOG_OK && r->sinking.n > 0; r->sinking.n--)
         add(&r->garbage, r->sinking.ranges[r->sinking.n - 1]);
     return status;
+}
+
+/* Only RocksDB's list of tables orders a deleted range before the keys that are put into it later:
+ * a table may hold more of the range than it covers, and a compaction resets the seqs of the keys.
+ * So without the list, the range would hide them. */
+replog_status rocks_sink_cleared(struct store_rocksdb *r, replog_error *err) {
+    if (r->is_damaged) return REPLOG_OK; /* a compaction would end the process */
+    char *text = NULL;
+    rocksdb_flush(r->db, r->flush_options, &text);
+    if (text) return rocks_fail(err, text, "flush");
+    const uint64_t errors = rocks_property(r, "rocksdb.background-errors");
+    rocksdb_compactoptions_t *options = rocksdb_compactoptions_create();
+    rocksdb_compactoptions_set_bottommost_level_compaction(options, BOTTOMMOST_FORCE_OPTIMIZED);
+    rocksdb_compact_range_opt(r->db, options, NULL, 0, NULL, 0);
+    rocksdb_compactoptions_destroy(options);
+    r->is_cleared = errors != rocks_property(r, "rocksdb.background-errors");
+    return r->is_cleared ? error_set(err, REPLOG_UNAVAILABLE, "store: a compaction has failed")
+                         : REPLOG_OK;
 }
 
 void rocks_end_sinking(struct store_rocksdb *r) {

@@ -56,6 +56,7 @@ struct store_rocksdb {
     rocksdb_flushoptions_t *flush_options, *start_options;
     bool is_damaged;   /* it was opened with the file STORE_DAMAGED */
     bool is_temporary; /* of rocks_open_intact: closing removes it */
+    bool is_cleared;   /* the last write was a STORE_CLEAR, or may have been one */
     struct damaged_tables damaged;
     uint64_t memory_bytes;
     uint64_t behind_bytes; /* above this size, the level after level 0 is behind */
@@ -181,6 +182,8 @@ replog_status rocks_sink_garbage(struct store_rocksdb *r, uint64_t total_bytes, 
 /* Deletes the tables that lie within such ranges, which needs no room for a compaction. Sets *bytes
  * to the size of the ranges in the other tables. */
 replog_status rocks_drop_garbage(struct store_rocksdb *r, uint64_t *bytes, replog_error *err);
+/* Compacts the deleted ranges of a STORE_CLEAR away, and waits for that. */
+replog_status rocks_sink_cleared(struct store_rocksdb *r, replog_error *err);
 /* Ends that work. The store can only be closed afterwards. */
 void rocks_end_sinking(struct store_rocksdb *r);
 

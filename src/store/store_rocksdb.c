@@ -149,6 +149,9 @@ static size_t add_sorted(rocksdb_writebatch_t *batch, const struct store_op *ops
 static replog_status rocks_write(struct store *s, const struct store_op *ops, size_t n,
                                  uint64_t applied_seq, replog_error *err) {
     struct store_rocksdb *r = rocks_of(s);
+    const bool clears = n > 0 && ops->type == STORE_CLEAR;
+    replog_status status = r->is_cleared && !clears ? rocks_sink_cleared(r, err) : REPLOG_OK;
+    if (status != REPLOG_OK) return status;
     rocksdb_writebatch_t *batch = rocksdb_writebatch_create();
     bool deletes = false;
     rocksdb_set_perf_level(rocksdb_disable); /* or this thread counts each comparison of keys */
@@ -165,13 +168,14 @@ static replog_status rocks_write(struct store *s, const struct store_op *ops, si
         rocksdb_writebatch_put(batch, applied_key, sizeof applied_key, (const char *)applied,
                                sizeof applied);
     char *text = NULL;
-    replog_status status = deletes ? rocks_purge_before_deletion(r, err) : REPLOG_OK;
+    if (deletes) status = rocks_purge_before_deletion(r, err);
     if (status == REPLOG_OK) rocksdb_write(r->db, r->write_options, batch, &text);
     rocksdb_writebatch_destroy(batch);
     if (status != REPLOG_OK) return status;
     if (text) return rocks_fail(err, text, "write");
     atomic_store(&r->applied, applied_seq);
-    if (n > 0 && ops->type == STORE_CLEAR) r->garbage.n = 0; /* these keys may return */
+    r->is_cleared = clears;
+    if (clears) r->garbage.n = 0; /* these keys may return */
     for (size_t i = 0; deletes && i < n; i++)
         if (ops[i].type == STORE_LOG_DELETE_RANGE)
             rocks_note_garbage(r, PREFIX_LOG, ops[i].key, ops[i].value);
@@ -649,6 +653,7 @@ static replog_status open_db(struct store_rocksdb *r, bool writes, replog_error 
     atomic_store(&r->applied, seq);
     if (status != REPLOG_OK) return status;
     r->base.has_unlisted_tables = !writes && rocks_has_unlisted_tables(r);
+    r->is_cleared = seq == 0 && rocks_property(r, "rocksdb.live-sst-files-size") > 0;
     if (writes) rocks_load_garbage(r);
     return writes ? rocks_purge_load(r, err) : REPLOG_OK;
 }

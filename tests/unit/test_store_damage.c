@@ -12,6 +12,7 @@
 #include "base/hash.h"
 #include "disk/disk.h"
 #include "store/rocksdb_impl.h"
+#include "store/rocksdb_table.h"
 #include "tmp_dir.h"
 
 enum { FILES = 24, FILE_KEYS = 40, KEYS = FILES * FILE_KEYS, VALUE_WORDS = 64, PLACES = 8 };
@@ -417,6 +418,38 @@ static void a_get_finds_the_newer_entry_in_the_table_with_the_lower_last_seq(voi
     tmp_dir_remove(tables);
 }
 
+/* The table of the flush would otherwise have both the deleted range and a later seq. */
+static void a_clear_hides_no_later_key_of_a_damaged_table(void **state) {
+    (void)state;
+    for (int restarts = 0; restarts < 2; restarts++) {
+        char path[TMP_DIR_BYTES];
+        uint64_t seq;
+        tmp_dir_make(path);
+        struct store *store = open_as(path, STORE_TO_WRITE);
+        for (unsigned n = 0; n < KEYS; n++) put(store, n);
+        rocksdb_compact_range(rocks_of(store)->db, NULL, 0, NULL, 0);
+        const struct store_op clear = {.type = STORE_CLEAR};
+        assert_int_equal(store->ops->write(store, &clear, 1, 0, NULL), REPLOG_OK);
+        if (restarts) {
+            store_close(store);
+            store = open_as(path, STORE_TO_WRITE);
+        }
+        for (unsigned n = 0; n < KEYS; n++) put(store, n);
+        assert_int_equal(store->ops->flush(store, &seq, NULL), REPLOG_OK);
+        const rocksdb_livefiles_t *files = rocksdb_livefiles(rocks_of(store)->db);
+        assert_int_equal(rocksdb_livefiles_count(files), 1);
+        const struct wal_path only = disk_path(path, rocksdb_livefiles_name(files, 0));
+        rocksdb_livefiles_destroy(files);
+        store_close(store);
+        struct rocks_table *table = rocks_table_open(only.text);
+        assert_false(rocks_table_deletes(table));
+        rocks_table_close(table);
+        flip(only.text, 3);
+        assert_in_range(count_wrong_keys(path), 1, 8); /* one block */
+        tmp_dir_remove(path);
+    }
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(no_damaged_or_missing_table_makes_a_scan_wrong),
@@ -428,6 +461,7 @@ int main(void) {
         cmocka_unit_test(a_copy_of_a_table_lacks_only_the_keys_of_its_damaged_blocks),
         cmocka_unit_test(a_damaged_table_of_a_compaction_keeps_its_place_among_the_others),
         cmocka_unit_test(a_get_finds_the_newer_entry_in_the_table_with_the_lower_last_seq),
+        cmocka_unit_test(a_clear_hides_no_later_key_of_a_damaged_table),
     };
     return cmocka_run_group_tests(tests, fill, finish);
 }
