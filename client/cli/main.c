@@ -48,6 +48,7 @@ static const char usage[] =
     "  init        creates the cluster, once, from the members that --cluster names\n"
     "  tls         creates and renews certificates, and creates tokens\n"
     "  member      lists, adds, replaces and removes members\n"
+    "  standby     shows the standbys in another region, and moves the cluster there\n"
     "  upgrade     finishes an upgrade, after all members have a new version\n"
     "  align-time  brings the cluster's time to the clocks, after their correction\n"
     "  moved       accepts the directory of a member that was moved to another disk\n"
@@ -131,6 +132,7 @@ static const struct command commands[] = {
     {"health", cmd_health, help_health, WHOLE_CLUSTER},
     {"init", cmd_init, help_init, WHOLE_CLUSTER},
     {"member", cmd_member, help_member, WHOLE_CLUSTER},
+    {"standby", cmd_standby, help_standby, WHOLE_CLUSTER},
     {"upgrade", cmd_upgrade, help_upgrade, WHOLE_CLUSTER},
     {"align-time", cmd_align_time, help_align_time, WHOLE_CLUSTER},
     {"bench", cmd_bench, help_bench, ONE_LOG},

@@ -59,7 +59,7 @@ typedef struct replog_cluster_health {
 /* The state of a member.
  *
  *     address           where clients reach it
- *     role              "voter" or "learner"
+ *     role              "voter", "learner" or "standby"
  *     state             "leader", "follower", "candidate", "damaged" or "unreachable"
  *     online            the member replied to this request
  *     match_seq         its log is durable and equal to the leader's up to here
@@ -73,7 +73,7 @@ typedef struct replog_cluster_health {
  *     seeded_bytes      while it is being filled, the size of log and store that it has
  *     seeding_bytes     the size of all that it will get, as far as that is known; 0: complete
  *
- * While members change, `role` may also be "joining" (a learner that becomes a voter once it has
+ * While members change, `role` may also be "joining" (it becomes a voter or a standby once it has
  * caught up) or "leaving". */
 typedef struct replog_member_status {
     uint64_t id;
@@ -124,7 +124,11 @@ typedef enum replog_member_change {
     REPLOG_MEMBER_REPLACE = 2, /* do the same, and remove the member's old directory */
     REPLOG_MEMBER_REMOVE = 3,
     REPLOG_MEMBER_PROMOTE = 4, /* make a learner a voter */
-    REPLOG_MEMBER_RELEASE = 5  /* do not wait for an absent member any more */
+    REPLOG_MEMBER_RELEASE = 5, /* do not wait for an absent member any more */
+    REPLOG_MEMBER_ADD_STANDBY = 6,
+    REPLOG_MEMBER_REMOVE_LOST = 7,    /* remove a standby although most standbys are absent */
+    REPLOG_MEMBER_SWITCH = 8,         /* exchange voters and standbys, so that this standby votes */
+    REPLOG_MEMBER_SWITCH_TO_FEWER = 9 /* the same, also if there are fewer standbys than voters */
 } replog_member_change;
 /* Names a change of one member. All fields but `change` and `id` may be 0. If `incarnation` is set,
  * the call can be repeated safely. */

@@ -97,8 +97,9 @@ static uint64_t lone_append_ms(struct server *s) {
     struct replica_view view;
     replica_view(s->replica, &view);
     for (unsigned i = 0; i < view.n_peers; i++)
-        longest_us =
-            max_u64(longest_us, inspect_round_trip_us(s->replica, view.peers[i].incarnation));
+        if (!config_is_standby(&view.config.members[i]))
+            longest_us =
+                max_u64(longest_us, inspect_round_trip_us(s->replica, view.peers[i].incarnation));
     return (longest_us + quick_sync_us(&replica_stats(s->replica)->sync)) / 1000;
 }
 

@@ -57,6 +57,10 @@ extern const struct rpc_handlers open_session_handlers, get_handlers, checkpoint
 
 extern const struct rpc_handlers upgrade_handlers;
 
+/* ---- promote_service.c */
+
+extern const struct rpc_handlers promote_handlers;
+
 /* ---- gap_service.c */
 
 extern const struct rpc_handlers accept_gap_handlers;

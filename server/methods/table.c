@@ -116,6 +116,7 @@ static const struct method table[] = {
      NULL},
     {ADMIN "MoveLeader", ROLE_ADMIN, METHOD_LEADER | METHOD_PRIVILEGED, &move_leader_handlers,
      always},
+    {ADMIN "Promote", ROLE_ADMIN, METHOD_PRIVILEGED, &promote_handlers, NULL},
     {ADMIN "Verify", ROLE_ADMIN, METHOD_LEADER | METHOD_PRIVILEGED, &verify_handlers, always},
     {ADMIN "Backup", ROLE_ADMIN, METHOD_STREAM_OUT | METHOD_PRIVILEGED | METHOD_READS,
      &backup_handlers, NULL},

@@ -37,3 +37,10 @@ uint64_t survey_round_trip_us(const struct member_report *from, uint64_t incarna
         if (from->reached[i] == incarnation) return from->round_trips_us[i];
     return 0;
 }
+
+uint64_t survey_standby_lag(const struct survey *survey, unsigned index) {
+    const struct config_member *m = &survey->config->members[index];
+    const struct member_view *view = survey_view(survey_leader(survey), m->id, m->incarnation);
+    const struct member_report *own = survey->reports[index];
+    return view && view->standby_lag ? view->standby_lag : own ? own->standby_lag : 0;
+}

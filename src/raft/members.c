@@ -81,7 +81,7 @@ bool raft_may_append_members(const struct raft *r, const struct raft_members *ne
     if (same_members(next, now)) return true;
     if (!raft_ready(r) || r->current.seq > r->commit) return false;
     int self = raft_members_find(next, r->config.self);
-    if (self < 0 || !(next->voters >> self & 1)) return false;
+    if (self < 0 || !((next->voters | next->old_voters) >> self & 1)) return false;
     if (next->old_voters == 0) return same_set(next, next->voters, now, now->voters);
     return now->old_voters == 0 && same_set(next, next->old_voters, now, now->voters);
 }

@@ -289,7 +289,7 @@ const struct raft_members *raft_current_members(const struct raft *r);
 bool raft_is_quorum(const struct raft *r, uint32_t members);
 /* Returns true if this leader may append a CONFIG with these members now. It must not append
  * another one. A CONFIG that repeats the members in force is always allowed. Any other one requires
- * that the last CONFIG and a block of this term are committed, and that this leader is in `voters`.
+ * that the last CONFIG and a block of this term are committed, and that this leader votes in it.
  * It either begins a change, with the current voters as old_voters, or it has the current voters
  * and no old_voters. The latter ends a change, or changes only learners. */
 bool raft_may_append_members(const struct raft *r, const struct raft_members *next);

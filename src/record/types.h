@@ -35,6 +35,12 @@ struct wal_identity {
     enum wal_bootstrap bootstrap;
 };
 
+/* What a directory keeps of a promotion of standbys (core/cluster/promotion.c). */
+struct wal_promotion {
+    uint64_t founder;        /* the incarnation to which it has promised itself; 0: none */
+    uint64_t predecessor_id; /* the cluster that a promotion has replaced by this one; 0: none */
+};
+
 struct wal_vote {
     uint64_t term, voted_for; /* voted_for: an incarnation, 0: no vote */
 };

@@ -173,8 +173,8 @@ uint64_t replica_quorum_bytes(const struct replica *r);
 /* Returns true if damage was found in the log or the store, and is not repaired yet. */
 bool replica_is_damaged(const struct replica *r);
 /* Returns true after a fatal error that a new start solves: the cluster has dropped records that
- * this member lacks, and its log begins again, a repair has to move a directory, or its store does
- * not recover from a full disk. */
+ * this member lacks, and its log begins again, a repair has to move a directory, its store does
+ * not recover from a full disk, or it has entered a promoted cluster. */
 bool replica_must_reopen(const struct replica *r);
 /* Reports damage that a reader of the log found. */
 void replica_report_damage(struct replica *r, const char *text);

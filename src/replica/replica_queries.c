@@ -273,14 +273,15 @@ void replica_sources(void *replica, struct sources *out) {
     replica_view(r, &v);
     uint64_t own = wal_identity(r->wal).incarnation;
     *out = (struct sources){.cluster_id = v.cluster_id, .leads = v.role == RAFT_LEADER};
-    for (int takes_leader = 0; takes_leader < 2; takes_leader++)
+    for (int rank = 0; rank < 4; rank++)
         for (const struct config_member *m = v.config.members;
              m < v.config.members + v.config.n_members; m++) {
-            if ((m->incarnation == v.leader_incarnation) != takes_leader) continue;
+            bool is_far = config_is_standby(m) != v.topics.is_standby;
+            if (2 * is_far + (m->incarnation == v.leader_incarnation) != rank) continue;
             if (m->incarnation == own) continue;
             struct rpc_channel *channel = replica_channel(r, m->incarnation);
             bool is_heard = !v.has_diverged && streams_hears(r->streams, m->incarnation);
-            if (channel) out->items[out->n++] = (struct source){channel, is_heard};
+            if (channel) out->items[out->n++] = (struct source){channel, is_heard, is_far};
         }
     if (!out->leads) out->leader = replica_channel(r, v.leader_incarnation);
 }

@@ -61,3 +61,12 @@ replog_status lineage_save(const struct disk *disk, const char *dir, uint64_t cl
     buffer_free(&text);
     return status;
 }
+
+replog_status lineage_complete(const struct disk *disk, const char *dir, uint64_t cluster_id,
+                               uint64_t predecessor, struct lineage *l, replog_error *err) {
+    replog_status status = lineage_load(disk, dir, cluster_id, l, err);
+    if (status || !predecessor || lineage_has(l, predecessor)) return status;
+    status = lineage_load(disk, dir, predecessor, l, err);
+    lineage_add(l, predecessor);
+    return status ? status : lineage_save(disk, dir, cluster_id, l, err);
+}

@@ -219,7 +219,8 @@ static replog_status check_candidate(const struct opening *o, const struct candi
                          "%s has incarnation %016" PRIx64 ", this directory has %016" PRIx64,
                          path.text, c->header.incarnation, m->identity.incarnation);
     /* The earlier cluster may have begun one more segment, which has no records. */
-    bool is_adopted = m->adopted_seq && c->header.first_seq <= m->adopted_seq + 1;
+    bool is_adopted = c->number <= m->foreign_segment ||
+                      (m->adopted_seq && c->header.first_seq <= m->adopted_seq + 1);
     if (c->header.cluster_id && c->header.cluster_id != m->identity.cluster_id && !is_adopted)
         return error_set(err, REPLOG_FAILED_PRECONDITION,
                          "%s belongs to cluster %016" PRIx64 ", this directory to %016" PRIx64,

@@ -128,6 +128,9 @@ bool wal_reserve_segment(struct wal *wal);
  * RESOURCE_EXHAUSTED. Any other error breaks the log. */
 replog_status wal_store_manifest(struct wal *wal, const struct manifest *manifest,
                                  replog_error *err);
+/* Does the same, and then demands that the log be opened again. `change` is for that error. */
+replog_status wal_store_last_manifest(struct wal *wal, const struct manifest *manifest,
+                                      const char *change, replog_error *err);
 
 /* ---- recovery.c */
 struct rescan {

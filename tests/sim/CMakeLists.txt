@@ -14,7 +14,8 @@ add_library(sim_world OBJECT ${next_level_sources} sim_sched.c sim_thread.c sim_
             sim_health.c sim_watch_sessions.c sim_watch_time.c sim_objects.c sim_invariants.c
             sim_invariants_raft.c sim_invariants_log.c sim_invariants_tables.c
             sim_invariants_requests.c sim_invariants_jobs.c sim_invariants_effects.c
-            sim_invariants_topics.c sim_invariants_time.c sim_kafka_call.c sim_watch_erasure.c)
+            sim_invariants_topics.c sim_invariants_time.c sim_kafka_call.c sim_watch_erasure.c
+            sim_watch_standby.c)
 target_link_options(sim_world INTERFACE -Wl,--wrap=core_step,--wrap=core_pump) # sim_invariants.h
 target_link_libraries(sim_world PUBLIC replog_server replog_replica test_support PRIVATE replog_options)
 target_include_directories(sim_world PUBLIC ${CMAKE_CURRENT_SOURCE_DIR} ${CMAKE_SOURCE_DIR})

@@ -45,6 +45,9 @@ void sim_watch_space_request(struct sim_member *m);
 void sim_watch_space_written(struct sim_member *m);
 /* Checks that a member never deletes the last complete store. */
 void sim_watch_space_discard(struct sim_member *m);
+/* Checks the rules for standbys: before an effect, and after a start or a step of a promotion. */
+void sim_watch_standby_effect(struct sim_member *m, const struct core_effect *fx);
+void sim_watch_standby_saved(struct sim_member *m);
 /* Notes that the log was wiped. Its promises no longer count. */
 void sim_watch_destroyed(struct sim_member *m);
 /* Saves the promises of a directory that is set aside. Returns false if it was in no cluster. */

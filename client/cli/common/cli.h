@@ -62,6 +62,7 @@ int cmd_health(struct cli *cli, int argc, char **argv);
 int cmd_bench(struct cli *cli, int argc, char **argv);
 int cmd_init(struct cli *cli, int argc, char **argv);
 int cmd_member(struct cli *cli, int argc, char **argv);
+int cmd_standby(struct cli *cli, int argc, char **argv);
 int cmd_moved(struct cli *cli, int argc, char **argv);
 int cmd_backup(struct cli *cli, int argc, char **argv);
 int cmd_archive(struct cli *cli, int argc, char **argv);
@@ -98,7 +99,7 @@ extern const char help_append[], help_get[], help_scan[], help_read[], help_chec
     help_consumer[], help_session[], help_tls[], help_health[], help_top[], help_log_level[],
     help_log[], help_work[], help_archive[], help_timer[], help_group[], help_transaction[],
     help_upgrade[], help_align_time[], help_accept_gap[], help_erase[], help_topic[], help_user[],
-    help_acl[], help_quota[];
+    help_acl[], help_quota[], help_standby[];
 
 /* Parses options like getopt_long. `own` lists the options of the command. The options of all
  * commands (-e, --json, --timeout, --help) are processed here. Returns the `val` of an own option,

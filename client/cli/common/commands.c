@@ -29,6 +29,7 @@ static const struct {
                {"cert certs ssl", "tls"},
                {"auth login password passwd", "user"},
                {"grant revoke", "acl"},
+               {"failover switchover mirror", "standby"},
                {"throttle limit limits", "quota"}};
 
 static void add_word(struct word_list *list, const char *word) {

@@ -67,10 +67,8 @@ static void print_result(const char *dir, const struct wal_adoption *a, uint64_t
 
 static replog_status save_lineage(const char *path, const struct wal_adoption *a,
                                   uint64_t cluster_id, replog_error *err) {
-    struct lineage lineage;
-    replog_status status = lineage_load(disk_posix(), path, a->old_cluster_id, &lineage, err);
-    lineage_add(&lineage, a->old_cluster_id);
-    return status ? status : lineage_save(disk_posix(), path, cluster_id, &lineage, err);
+    return lineage_complete(disk_posix(), path, cluster_id, a->old_cluster_id, &(struct lineage){0},
+                            err);
 }
 
 /* A copy by `cp -l` has the same files as its original. */

@@ -50,7 +50,8 @@ uint64_t steering_count_readers(struct kafka_port *port) {
 void steering_tick(struct kafka_port *port, uint64_t now_ms) {
     const struct server *s = port->s;
     bool is_fit = replica_lacks(s->replica, NEED_READY) == AILMENT_NONE && !port->is_closed &&
-                  port->steering.farewell == FAREWELL_NONE;
+                  port->steering.farewell == FAREWELL_NONE &&
+                  !replica_topics(s->replica).is_standby;
     if (!is_fit) port->steering.unfit_ms = now_ms;
     /* A leader without a rack needs the counts, too, once it sends consumers to other racks. */
     if (!has_site(s) && !port->redirects) return;
@@ -190,10 +191,10 @@ uint64_t steering_choose(struct request *r, struct partitions list) {
 
 bool steering_admits(struct request *r) {
     struct replica *replica = r->s->replica;
-    uint64_t leader = replica_topics(replica).leader;
-    if (leader) r->c->port->steering.leader = leader;
+    const struct topics_view view = replica_topics(replica);
+    if (view.leader) r->c->port->steering.leader = view.leader;
     bool is_fit = replica_lacks(replica, NEED_STORE) == AILMENT_NONE &&
-                  !replica_is_draining(replica) &&
+                  !replica_is_draining(replica) && !view.is_standby &&
                   r->c->port->steering.farewell != FAREWELL_SENDS_BACK;
     if (!is_fit) r->c->seat.until_ms = 0;
     if (!is_fit || !is_wanted(r, &r->s->options.site)) return false;

@@ -44,6 +44,7 @@ static void add_member(struct request *r, struct brokers *m, const struct replic
     char host[OPTIONS_ADDRESS_BYTES];
     uint16_t port;
     int64_t id = (int64_t)member->id;
+    if (config_is_standby(&view->config.members[member - view->peers])) return;
     if (brokers_has(m->members, m->n_members, id)) return; /* the member is being replaced */
     if (member->id > INT32_MAX) return;
     m->members[m->n_members++].value = id;

@@ -210,15 +210,27 @@ struct review {
     bool has_laggard; /* such a hold has not passed due_seq */
 };
 
+/* Returns how much may be held while the fullest disk has spare_bytes left. */
+static uint64_t limit_for(const struct core *c, uint64_t spare_bytes) {
+    uint64_t disk_bytes = c->options.disk_bytes;
+    if (disk_bytes && spare_bytes >= disk_bytes / SHORT_DIVISOR) return UINT64_MAX;
+    return max_u64(spare_bytes, LEAST_SEGMENTS * wal_segment_bytes(c->wal));
+}
+
+uint64_t holds_standby_excess(const struct core *c, uint64_t seq) {
+    uint64_t limit_bytes = limit_for(c, space_least_spare_bytes(c, false));
+    uint64_t bytes = limit_bytes < UINT64_MAX ? held_bytes_of(c, seq, true, wanted_reach(c)) : 0;
+    return bytes > limit_bytes ? bytes : 0;
+}
+
 static struct review begin_review(struct core *c, struct hold_reach wanted) {
-    uint64_t spare_bytes = space_least_spare_bytes(c), disk_bytes = c->options.disk_bytes;
-    if (disk_bytes && spare_bytes >= disk_bytes / SHORT_DIVISOR)
-        return (struct review){.limit_bytes = UINT64_MAX};
+    uint64_t limit_bytes = limit_for(c, space_least_spare_bytes(c, true));
+    if (limit_bytes == UINT64_MAX) return (struct review){.limit_bytes = limit_bytes};
     uint64_t seq = min_u64(checkpoint_lowest(c, false), members_needed_limit(c));
     return (struct review){
         .reach = {min_u64(min_u64(wanted.wal_seq, seq), core_archive_hold_seq(c) - 1),
                   min_u64(wanted.logs_seq, seq)},
-        .limit_bytes = max_u64(spare_bytes, LEAST_SEGMENTS * wal_segment_bytes(c->wal))};
+        .limit_bytes = limit_bytes};
 }
 
 /* Returns true if a hold at `seq` must be revoked. `seq` may be 0. */

@@ -44,12 +44,13 @@ bool space_suffices(struct core *c, uint64_t bytes) {
     return members_are_quorum(c, online & ~full);
 }
 
-uint64_t space_least_spare_bytes(const struct core *c) {
+uint64_t space_least_spare_bytes(const struct core *c, bool with_standbys) {
     const struct config *config = &c->members.current.config;
     uint64_t spare_bytes = c->reseed.spare_bytes ? c->reseed.spare_bytes : UINT64_MAX;
     for (const struct core_peer *p = c->peers; p < c->peers + c->n_peers; p++)
         if (p->report.spare_bytes && core_peer_online(c, p) &&
-            config_find_directory(config, p->incarnation))
+            config_find_directory(config, p->incarnation) &&
+            (with_standbys || !members_is_standby(c, p->incarnation)))
             spare_bytes = min_u64(spare_bytes, p->report.spare_bytes);
     return spare_bytes;
 }

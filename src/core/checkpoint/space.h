@@ -15,6 +15,6 @@ void space_tick(struct core *c, struct core_effects *fx);
  * reserve_bytes. */
 bool space_suffices(struct core *c, uint64_t bytes);
 /* Returns the free space above the reserve, on the fullest disk of the members that are online. */
-uint64_t space_least_spare_bytes(const struct core *c);
+uint64_t space_least_spare_bytes(const struct core *c, bool with_standbys);
 
 #endif

@@ -1,10 +1,11 @@
-/* The commands that change the members: add, replace, remove, promote and release. Each function
- * changes `next`, or fails the request and returns false. */
+/* The commands that change the members: add, replace, remove, promote, release and switch. Each
+ * function changes `next`, or fails the request and returns false. */
 #include "core/cluster/commands.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "core/cluster/standbys.h"
 #include "core/cluster/upgrade.h"
 #include "core/common/effects.h"
 #include "core/common/members.h"
@@ -80,7 +81,8 @@ static bool add_joining(struct core *c, const struct core_event *event, struct c
     }
     struct config_member m = {.id = p->id,
                               .incarnation = p->incarnation,
-                              .role = change->is_learner ? MEMBER_LEARNER : MEMBER_JOINING};
+                              .is_standby = change->change == MEMBER_ADD_STANDBY};
+    m.role = change->is_learner && !m.is_standby ? MEMBER_LEARNER : MEMBER_JOINING;
     if (!checkpoint_keep_log(c, &m)) {
         fx_refuse(c, fx, event->token, REPLOG_UNAVAILABLE,
                   "the log is being truncated, and the new member needs all of it: retry");
@@ -99,6 +101,11 @@ static bool add(struct core *c, const struct core_event *event, struct config *n
                   "member %" PRIu64 " belongs to the cluster already. If it needs a new directory, "
                   "use replace",
                   id);
+        return false;
+    }
+    if (event->change_member.change == MEMBER_ADD_STANDBY && next->level < LEVEL_STANDBYS) {
+        fx_refuse(c, fx, event->token, REPLOG_FAILED_PRECONDITION,
+                  "standbys need a finished upgrade: run 'replog upgrade' first");
         return false;
     }
     if (next->n_members >= CONFIG_MAX_ADMITTED) {
@@ -134,6 +141,7 @@ static bool replace(struct core *c, const struct core_event *event, struct confi
     }
     struct core_event joining = *event;
     joining.change_member.is_learner = old->role == MEMBER_LEARNER;
+    if (old->is_standby) joining.change_member.change = MEMBER_ADD_STANDBY;
     /* A directory that does not vote yet is given up for the new directory. */
     for (uint32_t i = 0; i < next->n_members;) {
         const struct config_member *m = &next->members[i];
@@ -217,9 +225,10 @@ static bool promote_learner(struct core *c, const struct core_event *event, stru
                             struct core_effects *fx) {
     struct config_member *m = find_named(c, event, next, fx);
     if (!m) return false;
-    if (m->role != MEMBER_LEARNER) {
+    if (m->role != MEMBER_LEARNER || m->is_standby) {
         fx_refuse(c, fx, event->token, REPLOG_FAILED_PRECONDITION,
-                  "member %" PRIu64 " is no learner", m->id);
+                  "member %" PRIu64 " is no learner%s", m->id,
+                  m->is_standby ? ", but a standby: see 'replog standby --help'" : "");
         return false;
     }
     m->role = MEMBER_JOINING;
@@ -250,10 +259,25 @@ static bool release(struct core *c, const struct core_event *event, struct confi
     return false;
 }
 
+/* Applies a command that must name a standby. */
+static bool change_standby(struct core *c, const struct core_event *event, struct config *next,
+                           struct core_effects *fx) {
+    const struct config_member *m = find_named(c, event, next, fx);
+    if (!m) return false;
+    if (!m->is_standby) {
+        fx_refuse(c, fx, event->token, REPLOG_FAILED_PRECONDITION,
+                  "member %" PRIu64 " is no standby", m->id);
+        return false;
+    }
+    bool removes = event->change_member.change == MEMBER_REMOVE_LOST;
+    return (removes ? remove_member : standbys_switch)(c, event, next, fx);
+}
+
 static bool apply_change(struct core *c, const struct core_event *event, struct config *next,
                          struct core_effects *fx) {
     switch (event->change_member.change) {
     case MEMBER_ADD:
+    case MEMBER_ADD_STANDBY:
         return add(c, event, next, fx);
     case MEMBER_REPLACE:
         return replace(c, event, next, fx);
@@ -263,6 +287,10 @@ static bool apply_change(struct core *c, const struct core_event *event, struct 
         return promote_learner(c, event, next, fx);
     case MEMBER_RELEASE:
         return release(c, event, next, fx);
+    case MEMBER_REMOVE_LOST:
+    case MEMBER_SWITCH:
+    case MEMBER_SWITCH_TO_FEWER:
+        return change_standby(c, event, next, fx);
     default:
         fx_refuse(c, fx, event->token, REPLOG_INVALID_ARGUMENT, "unknown change of the members");
         return false;
@@ -272,7 +300,7 @@ static bool apply_change(struct core *c, const struct core_event *event, struct 
 bool commands_apply(struct core *c, const struct core_event *event, struct config *next,
                     struct core_effects *fx) {
     struct config before = *next;
-    if (apply_change(c, event, next, fx)) return true;
+    if (apply_change(c, event, next, fx) && standbys_permit(c, event, next, fx)) return true;
     *next = before;
     return false;
 }

@@ -27,13 +27,14 @@ bool succession_refuses(const struct core *c, const struct peer_hello *h, struct
     if (!is_older && !(c->successor && h->cluster_id == own)) return false;
     *cause = (struct cause){CAUSE_CLUSTER_REPLACED, is_older ? own : c->successor};
     (void)snprintf(text, size,
-                   "'replog recover' has replaced cluster %016" PRIx64 " by cluster %016" PRIx64,
+                   "a promotion or 'replog recover' has replaced cluster %016" PRIx64
+                   " by cluster %016" PRIx64,
                    h->cluster_id, cause->number);
     return true;
 }
 
 void succession_refused(struct core *c, const struct core_peer *p, uint64_t successor) {
-    if (successor && !c->successor && c->raft &&
+    if (successor && !c->successor && c->raft && !c->promotion.founder &&
         config_find_directory(&c->members.current.config, p->incarnation))
         note_successor(c, successor);
 }

@@ -1,4 +1,4 @@
-/* succession.h: stops a cluster that `replog recover` has replaced.
+/* succession.h: stops a cluster that `replog recover` or a promotion has replaced.
  *
  * A member accepts that its cluster was replaced only if it has connected to a directory of its own
  * cluster, at the address that it knows, and that directory refuses it with this reason. So a copy

@@ -66,11 +66,17 @@ void members_added(struct core *c, uint64_t seq, const struct config *config) {
     m->is_filling = needed_limit(&m->current.config) != UINT64_MAX ||
                     needed_limit(&m->previous.config) != UINT64_MAX;
     members_to_raft(config, &m->raft);
+    m->has_standbys = config_has_standbys(config);
     m->moved_ms = 0;
     members_set_address(c, c->bootstrap.incarnation, c->options.address);
     for (unsigned i = 0; i < c->n_peers; i++)
         if (c->peers[i].is_announced)
             members_set_address(c, c->peers[i].incarnation, c->peers[i].address);
+}
+
+void members_load(struct core *c, uint64_t seq, const struct config *config) {
+    c->members.first_seq = seq;
+    members_added(c, seq, config);
 }
 
 void members_truncate_tail(struct core *c, uint64_t keep_seq) {
@@ -79,11 +85,13 @@ void members_truncate_tail(struct core *c, uint64_t keep_seq) {
     m->current = m->previous;
     if (m->changed_seq > m->current.seq) m->changed_seq = m->current.seq;
     members_to_raft(&m->current.config, &m->raft);
+    m->has_standbys = config_has_standbys(&m->current.config);
 }
 
 const struct config_at *members_committed(const struct core *c) {
     const struct members *m = &c->members;
-    bool is_committed = m->current.seq == 0 || (c->raft && m->current.seq <= raft_commit(c->raft));
+    bool is_committed =
+        m->current.seq <= m->first_seq || (c->raft && m->current.seq <= raft_commit(c->raft));
     return is_committed ? &m->current : &m->previous;
 }
 
@@ -115,6 +123,13 @@ bool members_are_quorum(const struct core *c, uint32_t set) {
         if ((set >> i & 1) && at >= 0) raft_set |= 1u << at;
     }
     return raft_is_quorum(c->raft, raft_set);
+}
+
+bool members_is_standby(const struct core *c, uint64_t incarnation) {
+    const struct config_member *m =
+        c->members.has_standbys ? config_find_directory(&c->members.current.config, incarnation)
+                                : NULL;
+    return m && config_is_standby(m);
 }
 
 bool members_counts(const struct config_member *member) {

@@ -9,6 +9,8 @@
 void members_to_raft(const struct config *config, struct raft_members *out);
 /* Notes the CONFIG in a block that was added to the end of the log, and ends at seq. */
 void members_added(struct core *c, uint64_t seq, const struct config *config);
+/* Does the same for the members in the manifest, which no truncation undoes. */
+void members_load(struct core *c, uint64_t seq, const struct config *config);
 void members_truncate_tail(struct core *c, uint64_t keep_seq);
 /* Replaces the address in the current CONFIG with the address that the member has announced. The
  * leader then writes a new CONFIG, so that members which start later find the address. */
@@ -22,6 +24,7 @@ uint64_t members_number(const struct core *c, uint64_t incarnation);
 void members_list(const struct core *c, uint32_t set, char *text, size_t size);
 /* Returns true if such a set of members can elect a leader and commit records. */
 bool members_are_quorum(const struct core *c, uint32_t set);
+bool members_is_standby(const struct core *c, uint64_t incarnation);
 /* Returns true if truncation has to wait for the checkpoint of this member. */
 bool members_counts(const struct config_member *member);
 /* Returns the last seq up to which the log may be trimmed while some members are being filled;

@@ -18,7 +18,8 @@ static const struct {
     [WAIT_CHECKPOINT] = {64, "retry"},
     [WAIT_MEMBERS] = {16, "the change may still take effect"},
     [WAIT_UPGRADE] = {16, "the level may still rise, retry"},
-    [WAIT_INIT] = {16, ""}, /* needs no leader */
+    [WAIT_INIT] = {16, ""},     /* needs no leader */
+    [WAIT_PROMOTION] = {4, ""}, /* likewise */
 };
 
 struct wait wait_of(const struct core *c, const struct core_event *event) {

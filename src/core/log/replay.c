@@ -4,6 +4,7 @@
 #include "core/log/replay.h"
 
 #include "core/common/effects.h"
+#include "core/common/members.h"
 #include "core/common/queries.h"
 #include "core/log/local_log.h"
 
@@ -51,7 +52,8 @@ uint64_t replay_follower_lag_ms(const struct core *c) {
     uint64_t most_ms = 0;
     for (unsigned i = 0; i < c->n_peers; i++) {
         const struct core_peer *p = &c->peers[i];
-        if (p->report.store_lag_ms > most_ms && !p->report.space_low && core_peer_works(c, p))
+        if (p->report.store_lag_ms > most_ms && !p->report.space_low && core_peer_works(c, p) &&
+            !members_is_standby(c, p->incarnation))
             most_ms = p->report.store_lag_ms;
     }
     return most_ms;

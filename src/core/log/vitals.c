@@ -15,13 +15,15 @@ enum {
 
 /* ---- The disk */
 
-/* Returns true if a member that is in contact with this one reports no stall. */
+/* Returns true if a member that is in contact with this one, and is no standby, reports no stall. */
 static bool has_relief(const struct core *c) {
     for (unsigned i = 0; i < c->n_peers; i++) {
         const struct core_peer *p = &c->peers[i];
-        if (core_peer_works(c, p) &&
-            config_find_directory(&c->members.current.config, p->incarnation))
-            return true;
+        const struct config_member *m =
+            core_peer_works(c, p)
+                ? config_find_directory(&c->members.current.config, p->incarnation)
+                : NULL;
+        if (m && !config_is_standby(m)) return true;
     }
     return false;
 }

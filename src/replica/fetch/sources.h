@@ -9,10 +9,12 @@
 #include "rpc/intake.h"
 
 struct sources {
-    /* The other members. The leader comes last, because it has the most work. */
+    /* The other members, those of the own region first. In each region the leader comes last,
+ * because it has the most work. */
     struct source {
         struct rpc_channel *channel;
         bool is_heard; /* it has a stream to this member */
+        bool is_far;   /* of the two, one is a standby */
     } items[CONFIG_MAX_MEMBERS];
     unsigned n;
     uint64_t cluster_id;

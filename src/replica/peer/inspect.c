@@ -62,6 +62,8 @@ static void fill_place(struct replica *r, const struct replica_view *v,
                        struct member_report *report) {
     report->priority = v->priority;
     for (unsigned i = 0; i < v->n_peers; i++) {
+        if (v->peers[i].incarnation == report->incarnation)
+            report->standby_lag = v->peers[i].standby_lag;
         uint64_t us = inspect_round_trip_us(r, v->peers[i].incarnation);
         if (!us) continue;
         report->reached[report->n_reached] = v->peers[i].incarnation;
@@ -131,7 +133,8 @@ void inspect_self(struct replica *r, struct member_report *report) {
                                  p->incarnation,
                                  p->silence_ms == UINT64_MAX ? 0 : p->silence_ms,
                                  !p->online,
-                                 p->clock};
+                                 p->clock,
+                                 p->standby_lag};
     }
     for (const struct replica_holder *h = v.held_by; h < v.held_by + v.n_held_by; h++) {
         if (h->kind == HOLDER_MEMBER)

@@ -100,8 +100,9 @@ static replog_status try_wal(struct replica *r, replog_error *err) {
     if (status == REPLOG_RESOURCE_EXHAUSTED && reserve_use(&r->log_reserve))
         status = wal_open(&options, &r->wal, err);
     if (status == REPLOG_OK)
-        status = lineage_load(disk, path.text, wal_identity(r->wal).cluster_id,
-                              &r->options.core.lineage, err);
+        status =
+            lineage_complete(disk, path.text, wal_identity(r->wal).cluster_id,
+                             wal_promotion(r->wal).predecessor_id, &r->options.core.lineage, err);
     if (status == REPLOG_OK) status = check_tail(r, err);
     if (status != REPLOG_OK) return status;
     struct config members;

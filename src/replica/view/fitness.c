@@ -25,6 +25,7 @@ static const struct {
     [AILMENT_STOPPING] = {PROBES, .text = "stopping"}, /* the methods end their calls in order */
     [AILMENT_SUPERSEDED] = {BIT(NEED_COPY) | CURRENT | LEADER,
                             .text = "'replog recover' has replaced its cluster by a new one"},
+    [AILMENT_PROMISED] = {CURRENT | LEADER, .text = "it has left its cluster for a promotion"},
     [AILMENT_DIVERGED] = {CURRENT | LEADER,
                           .text = "the leader lacks records that are committed here"},
     [AILMENT_REMOVED] = {BIT(NEED_COPY) | CURRENT | LEADER,
@@ -63,6 +64,7 @@ static const uint32_t stalls =
 static uint32_t examine_contact(const struct replica_view *v) {
     uint32_t set = v->has_diverged ? BIT(AILMENT_DIVERGED) : 0;
     if (v->successor_id) set |= BIT(AILMENT_SUPERSEDED);
+    if (v->is_promised) set |= BIT(AILMENT_PROMISED);
     if (v->leader_refuses) set |= BIT(AILMENT_LEADER_REFUSES);
     if (v->is_removed) set |= BIT(AILMENT_REMOVED);
     if (v->is_unheard) set |= BIT(AILMENT_UNHEARD);

@@ -16,14 +16,14 @@
 #define CLUSTER(N, T) N(leader) N(term) N(first_seq) N(commit_seq) N(last_seq) N(safe_seq) \
     N(drop_upto) N(cluster_id) N(config_seq)
 #define VIEW(N, T) N(id) N(match_seq) N(checkpoint_seq) N(applied_seq) N(lag_bytes) \
-    N(incarnation) N(silence_ms)
+    N(incarnation) N(silence_ms) N(standby_lag)
 #define READER(N, T) N(id) N(checkpoint_seq) N(held_bytes) T(reader)
 #define EVENT(N, T) N(time_us) T(text)
 #define REPORT(N, T) N(id) N(term) N(leader) N(first_seq) N(last_seq) N(durable_seq) \
     N(commit_seq) N(applied_seq) N(checkpoint_seq) N(chain_seq) N(chain) N(log_bytes) N(safe_seq) \
     N(drop_upto) N(cluster_id) N(incarnation) N(seeded_bytes) N(seeding_bytes) N(config_seq) \
     N(priority) N(default_first_seq) T(state) T(problem) T(client_address) N(archive_marker) \
-    T(archive_error) N(adopted_seq) N(cannot_open_kafka)
+    T(archive_error) N(adopted_seq) N(cannot_open_kafka) N(standby_lag)
 #define UPKEEP(N, T) N(scrubs) N(has_scrubbed) N(scrub_age_ms) N(scrub_done_bytes) \
     N(scrub_total_bytes) N(seeding_left_ms) N(has_damaged_table) N(has_lost_state) \
     N(has_wal_aside) N(has_lost_blocks)
@@ -159,6 +159,7 @@ void status_encode_reply(struct buffer *out, const struct status_reply *reply) {
         to->figures = put_figures(&figures[i], &from->figures);
         to->round_trip_us = reply->places[i].round_trip_us;
         to->priority = reply->places[i].priority;
+        to->standby_lag = reply->places[i].standby_lag;
         to->rack = (char *)reply->places[i].site.rack;
         to->spreads_reads = reply->places[i].site.spreads_reads;
         PUT_CLOCK(to, reply->places[i].clock);
@@ -207,8 +208,11 @@ bool status_decode_reply(const uint8_t *bytes, size_t size_bytes, struct status_
     for (uint32_t i = 0; i < to->n_members; i++) {
         const Replog__V1__MemberStatus *m = from->members[i];
         take_member(&to->members[i], m);
-        reply->places[i] = (struct member_place){
-            m->round_trip_us, m->priority, {.spreads_reads = m->spreads_reads}, CLOCK_OF(m)};
+        reply->places[i] = (struct member_place){m->round_trip_us,
+                                                 m->priority,
+                                                 {.spreads_reads = m->spreads_reads},
+                                                 CLOCK_OF(m),
+                                                 m->standby_lag};
         MESSAGE_TEXT(reply->places[i].site.rack, m->rack);
         take_upkeep(&reply->upkeeps[i], m->upkeep);
     }

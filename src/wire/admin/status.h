@@ -29,6 +29,7 @@ struct member_place {
     uint32_t priority;      /* leader_priority plus 1; 0: unknown */
     struct site site;
     struct clock_offset clock;
+    uint64_t standby_lag; /* in ms, plus 1; 0: unknown, or it is no standby */
 };
 
 struct status_reply {
@@ -62,6 +63,7 @@ struct member_view {
     uint64_t silence_ms; /* 0: unknown */
     bool is_offline;
     struct clock_offset clock;
+    uint64_t standby_lag; /* as in struct member_place */
 };
 /* The report of a member about itself and, if it leads, about all members. */
 struct member_report {
@@ -93,6 +95,7 @@ struct member_report {
     char archive_error[400]; /* otherwise the reason */
     struct time_figures time;
     uint64_t adopted_seq; /* see wal_adopted_seq */
+    uint64_t standby_lag; /* as in struct member_place */
     bool cannot_open_kafka;
     struct upkeep upkeep;
 };
