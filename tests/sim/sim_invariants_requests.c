@@ -47,7 +47,7 @@ void invariants_requests(const struct core *c, uint64_t n_unanswered) {
     check_timers(c);
     if (c->role == RAFT_LEADER) return;
     EQUAL("only a leader has waiting appends and changes", n_appends + n_waits,
-          c->waits[WAIT_INIT].n);
+          c->waits[WAIT_INIT].n + c->waits[WAIT_PROMOTION].n);
     ALWAYS("only a leader checks conditions", !c->conditions.recent && !c->conditions.n_waiting);
     ALWAYS("only a leader has jobs",
            !c->jobs.n && !c->jobs.has_begun && !c->jobs.due && !c->jobs.record_bytes);

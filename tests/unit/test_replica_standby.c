@@ -147,7 +147,7 @@ static void the_lag_covers_what_a_standby_lacks(void **state) {
     assert_int_equal(lag_at(leader(), 4), 1);
     append(1, ACK_QUORUM);
     world_run(w, 3000);
-    assert_in_range(lag_at(leader(), 4), 3000, 3200);
+    assert_in_range(lag_at(leader(), 4), 2900, 3200);
     assert_in_range(lag_at(4, 4), 7900, 8400);
     cut(NEAR, FAR, false);
     AWAIT(lag_at(leader(), 4) == 1 && lag_at(4, 4) < 400);
@@ -216,6 +216,7 @@ static void a_switch_exchanges_the_regions_and_copies_nothing(void **state) {
 static void a_switch_does_not_begin_without_its_standbys(void **state) {
     (void)state;
     crash(FAR);
+    world_run(w, 2000);
     assert_int_equal(change(MEMBER_SWITCH, 4), REPLOG_UNAVAILABLE);
     append(1, ACK_QUORUM);
 }

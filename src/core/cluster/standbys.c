@@ -20,7 +20,10 @@
 #include "core/common/queries.h"
 #include "core/log/standby_lag.h"
 
-enum { SWITCH_LAG_MS = 1000 }; /* appends wait until the standbys have caught up */
+enum {
+    SWITCH_LAG_MS = 1000, /* appends wait until the standbys have caught up */
+    TURN_MS = 10000       /* a standby that is silent for longer loses its turn to be copied */
+};
 
 /* ---- The set */
 
@@ -119,15 +122,18 @@ uint64_t standbys_excess_bytes(struct core *c, const struct config_member *m) {
     return holds_standby_excess(c, m->needed_seq ? m->needed_seq : seq);
 }
 
-/* A standby gives up its state for a copy. One after the other, so a promotion stays possible. */
+/* A standby gives up its state for a copy. One after the other, so a promotion stays possible. It is
+ * the turn of the one that has no store, or that was admitted last. */
 bool standbys_delay_copy(struct core *c, const struct config_member *m) {
     const struct config *config = &c->members.current.config;
-    if (!config_is_standby(m) || members_counts(m)) return false;
-    for (const struct config_member *k = config->members; k < m; k++) {
+    const struct core_peer *own = core_find_peer(c, m->incarnation);
+    if (!config_is_standby(m) || members_counts(m) || !own->report.applied_seq) return false;
+    for (const struct config_member *k = config->members; k < config->members + config->n_members;
+         k++) {
         const struct core_peer *p = core_find_peer(c, k->incarnation);
-        if (k->is_standby && k->role == MEMBER_LEARNER && !members_counts(k) && p &&
-            core_peer_works(c, p) && !p->report.space_low)
-            return true;
+        if (!k->is_standby || k->role != MEMBER_LEARNER || members_counts(k) || !p) continue;
+        if (core_silence_ms(c, p) > TURN_MS || p->report.space_low) continue;
+        if (!p->report.applied_seq || p->admitted_ms > own->admitted_ms) return true;
     }
     return false;
 }
