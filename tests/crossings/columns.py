@@ -249,6 +249,47 @@ def replace_member(x):
     x.cross()
 
 
+def _begin_with_standbys(x):
+    """Returns the voters and the standbys, which have copied their stores."""
+    x.stage.start().c.stop()  # so that `init` does not reach a standby
+    near, far = list(x.stage.c.nodes), x.stage.add_region()
+    x.begin()
+    x.stage.turn_over_wal()
+    with x.traffic():
+        for node in far:
+            change(x.stage.c, "add", node.id, "--standby", "--wait")
+    return near, far
+
+
+def switch_regions(x):
+    """The standbys become the voters, and then standbys again."""
+    for region in reversed(_begin_with_standbys(x)):
+        with x.traffic():
+            done = x.stage.cli("standby", "switch").ok().json[0]
+        equal(done["voters"], [node.id for node in region], "the voters")
+        x.go_on()
+    x.cross()
+
+
+def promote_standbys(x):
+    """The standbys lack the latest records and commits."""
+    c = x.stage.c
+    near, far = _begin_with_standbys(x)
+    x.each("check")
+    c.wait_equal()
+    for node in far:
+        node.kill()
+    with x.undone():
+        x.go_on()
+        for node in near:
+            node.kill()
+    c.nodes = [node.start() for node in far]
+    wait(lambda: all(c.status(at=node) for node in far), 20, "the standbys answer")
+    equal(c.cli("standby", "promote", "--yes").ok().json[0]["members"], [4, 5, 6], "the members")
+    x.stage.reconnect()
+    x.cross()
+
+
 def repair_damage(x):
     """One member loses its runs, and another one a part of a table. Then both repair the third.
     The index holds small runs, so a further log provides files."""

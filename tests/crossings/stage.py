@@ -38,7 +38,10 @@ class Stage:
         self.access = pathlib.Path(t.dir, "access.conf")
         self.admin = None
         self.passwords = {}  # of the users that exist
-        for node in self.c.nodes:
+        self.add_ports(self.c.nodes)
+
+    def add_ports(self, nodes):
+        for node in nodes:
             node.port_option, node.users_port = add_port(node).extra, free_port()
         self.configure(*SMALL_WAL)
 
@@ -102,6 +105,16 @@ class Stage:
     def lead(self, node):
         change(self.c, "lead", node.id)
         wait(lambda: self.c.leader() is node, 20, f"member {node.id} leads")
+
+    def add_region(self):
+        """Returns three further nodes. They wait to be taken in, but clients know them already."""
+        endpoints, far = self.c.endpoints, [self.t.node(node_id) for node_id in (4, 5, 6)]
+        self.c.nodes += far
+        self.add_ports(far)
+        for node in far:
+            node.members = f"{node.id}={node.address}"
+            node.extra += ["--join", endpoints]
+        return far
 
     def put_aside(self, node):
         os.rename(node.dir, f"{node.dir}.old")

@@ -153,6 +153,14 @@ TABLE = {
         "default keyed user compressed keyless topic packed compacted large queue timers groups "
         "viewless committed aborted open quota": cells.all_clients_go_on,
     },
+    columns.switch_regions: {
+        "default keyed user compressed keyless topic packed compacted large queue timers groups "
+        "viewless committed aborted open quota": cells.all_clients_go_on,
+    },
+    columns.promote_standbys: {
+        "default keyed user compressed keyless topic packed compacted large queue timers groups "
+        "viewless committed aborted open quota": cells.only_kafka_clients_go_on,
+    },
     columns.repair_damage: {
         "default keyed user compressed keyless topic packed compacted large queue timers groups "
         "viewless committed aborted open quota": cells.all_clients_go_on,

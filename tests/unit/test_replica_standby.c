@@ -410,6 +410,15 @@ static void new_standbys_count_only_once_the_others_know_them(void **state) {
     AWAIT(with_role(leader(), MEMBER_LEARNER) == FAR);
 }
 
+static void a_removed_standby_is_not_promoted(void **state) {
+    (void)state;
+    begin_with(1, 4);
+    assert_int_equal(change(MEMBER_REMOVE, 4), REPLOG_OK);
+    AWAIT(world_snapshot(w, 4).is_removed);
+    lose_the_voters();
+    assert_false(promote(4));
+}
+
 static void old_members_stop_and_return_as_standbys(void **state) {
     (void)state;
     const uint64_t old_id = cluster_of(1);
@@ -443,7 +452,8 @@ static void replace_a_standby(uint64_t at) {
     const struct config_member *m = config_find(&v.config, id);
     struct sim_member *member = sim_member(w->sim, id);
     if (m) {
-        if (config_is_standby(m))
+        /* The removal of the last standby would end the set, and a later set is another one. */
+        if (config_is_standby(m) && __builtin_popcount(config_standby_set(&v.config)) > 1)
             world_change(w, at, &(struct core_change){MEMBER_REMOVE, .id = id});
     } else if (runs(id) && !cluster_of(id)) {
         world_change(w, at, &(struct core_change){MEMBER_ADD_STANDBY, .id = id});
@@ -555,6 +565,7 @@ int main(void) {
         TEST(a_founder_waits_for_durable_promises),
         TEST(standbys_that_are_cut_off_cannot_be_outnumbered),
         cmocka_unit_test_teardown(new_standbys_count_only_once_the_others_know_them, finish),
+        cmocka_unit_test_teardown(a_removed_standby_is_not_promoted, finish),
         TEST(old_members_stop_and_return_as_standbys),
         cmocka_unit_test_teardown(switches_and_promotions_keep_their_rules_under_random_faults,
                                   finish),

@@ -7,6 +7,7 @@ from google.protobuf import message as _message
 from typing import ClassVar as _ClassVar, Iterable as _Iterable, Mapping as _Mapping, Optional as _Optional, Union as _Union
 
 ADD: MemberChange
+ADD_STANDBY: MemberChange
 ALL: Ack
 ARCHIVE_CHECK: ArchiveAction
 ARCHIVE_COMPARE: ArchiveAction
@@ -40,8 +41,11 @@ QUOTA_OF_USER: QuotaScope
 REJECTED: Op
 RELEASE: MemberChange
 REMOVE: MemberChange
+REMOVE_LOST: MemberChange
 REPLACE: MemberChange
 SESSION: Op
+SWITCH: MemberChange
+SWITCH_TO_FEWER: MemberChange
 TERM: Op
 TIMER_EXPIRY: TimerKind
 TIMER_OUTDATED: TimerKind
@@ -976,7 +980,7 @@ class MemberHash(_message.Message):
     def __init__(self, id: _Optional[int] = ..., chain: _Optional[int] = ..., store: _Optional[int] = ..., error: _Optional[str] = ...) -> None: ...
 
 class MemberStatus(_message.Message):
-    __slots__ = ["address", "applied_seq", "chain", "chain_seq", "checkpoint_seq", "clock_offset_ms", "commit_seq", "figures", "first_seq", "has_clock", "id", "incarnation", "lag_bytes", "match_seq", "member_address", "online", "priority", "problem", "rack", "role", "round_trip_us", "seeded_bytes", "seeding_bytes", "spreads_reads", "state", "upkeep"]
+    __slots__ = ["address", "applied_seq", "chain", "chain_seq", "checkpoint_seq", "clock_offset_ms", "commit_seq", "figures", "first_seq", "has_clock", "id", "incarnation", "lag_bytes", "match_seq", "member_address", "online", "priority", "problem", "rack", "role", "round_trip_us", "seeded_bytes", "seeding_bytes", "spreads_reads", "standby_lag", "state", "upkeep"]
     ADDRESS_FIELD_NUMBER: _ClassVar[int]
     APPLIED_SEQ_FIELD_NUMBER: _ClassVar[int]
     CHAIN_FIELD_NUMBER: _ClassVar[int]
@@ -1001,6 +1005,7 @@ class MemberStatus(_message.Message):
     SEEDED_BYTES_FIELD_NUMBER: _ClassVar[int]
     SEEDING_BYTES_FIELD_NUMBER: _ClassVar[int]
     SPREADS_READS_FIELD_NUMBER: _ClassVar[int]
+    STANDBY_LAG_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
     UPKEEP_FIELD_NUMBER: _ClassVar[int]
     address: str
@@ -1027,9 +1032,10 @@ class MemberStatus(_message.Message):
     seeded_bytes: int
     seeding_bytes: int
     spreads_reads: bool
+    standby_lag: int
     state: str
     upkeep: MemberUpkeep
-    def __init__(self, id: _Optional[int] = ..., address: _Optional[str] = ..., role: _Optional[str] = ..., state: _Optional[str] = ..., online: bool = ..., match_seq: _Optional[int] = ..., commit_seq: _Optional[int] = ..., applied_seq: _Optional[int] = ..., checkpoint_seq: _Optional[int] = ..., lag_bytes: _Optional[int] = ..., chain_seq: _Optional[int] = ..., chain: _Optional[int] = ..., incarnation: _Optional[int] = ..., first_seq: _Optional[int] = ..., seeded_bytes: _Optional[int] = ..., seeding_bytes: _Optional[int] = ..., problem: _Optional[str] = ..., member_address: _Optional[str] = ..., figures: _Optional[_Union[MemberFigures, _Mapping]] = ..., round_trip_us: _Optional[int] = ..., priority: _Optional[int] = ..., rack: _Optional[str] = ..., spreads_reads: bool = ..., has_clock: bool = ..., clock_offset_ms: _Optional[int] = ..., upkeep: _Optional[_Union[MemberUpkeep, _Mapping]] = ...) -> None: ...
+    def __init__(self, id: _Optional[int] = ..., address: _Optional[str] = ..., role: _Optional[str] = ..., state: _Optional[str] = ..., online: bool = ..., match_seq: _Optional[int] = ..., commit_seq: _Optional[int] = ..., applied_seq: _Optional[int] = ..., checkpoint_seq: _Optional[int] = ..., lag_bytes: _Optional[int] = ..., chain_seq: _Optional[int] = ..., chain: _Optional[int] = ..., incarnation: _Optional[int] = ..., first_seq: _Optional[int] = ..., seeded_bytes: _Optional[int] = ..., seeding_bytes: _Optional[int] = ..., problem: _Optional[str] = ..., member_address: _Optional[str] = ..., figures: _Optional[_Union[MemberFigures, _Mapping]] = ..., round_trip_us: _Optional[int] = ..., priority: _Optional[int] = ..., rack: _Optional[str] = ..., spreads_reads: bool = ..., has_clock: bool = ..., clock_offset_ms: _Optional[int] = ..., upkeep: _Optional[_Union[MemberUpkeep, _Mapping]] = ..., standby_lag: _Optional[int] = ...) -> None: ...
 
 class MemberUpkeep(_message.Message):
     __slots__ = ["has_damaged_table", "has_lost_blocks", "has_lost_state", "has_scrubbed", "has_wal_aside", "lost_count", "ranges", "scrub_age_ms", "scrub_done_bytes", "scrub_total_bytes", "scrubs", "seeding_left_ms", "unrepaired_count"]
@@ -1102,6 +1108,36 @@ class PreviewSetLogReply(_message.Message):
     records: int
     upto_seq: int
     def __init__(self, info: _Optional[_Union[LogInfo, _Mapping]] = ..., records: _Optional[int] = ..., bytes: _Optional[int] = ..., upto_seq: _Optional[int] = ..., held_records: _Optional[int] = ...) -> None: ...
+
+class PromoteReply(_message.Message):
+    __slots__ = ["archive_warning", "cluster_id", "complete_us", "founder", "is_done", "last_seq", "left_out", "members", "old_cluster_runs"]
+    ARCHIVE_WARNING_FIELD_NUMBER: _ClassVar[int]
+    CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
+    COMPLETE_US_FIELD_NUMBER: _ClassVar[int]
+    FOUNDER_FIELD_NUMBER: _ClassVar[int]
+    IS_DONE_FIELD_NUMBER: _ClassVar[int]
+    LAST_SEQ_FIELD_NUMBER: _ClassVar[int]
+    LEFT_OUT_FIELD_NUMBER: _ClassVar[int]
+    MEMBERS_FIELD_NUMBER: _ClassVar[int]
+    OLD_CLUSTER_RUNS_FIELD_NUMBER: _ClassVar[int]
+    archive_warning: str
+    cluster_id: int
+    complete_us: int
+    founder: int
+    is_done: bool
+    last_seq: int
+    left_out: _containers.RepeatedScalarFieldContainer[int]
+    members: _containers.RepeatedScalarFieldContainer[int]
+    old_cluster_runs: bool
+    def __init__(self, cluster_id: _Optional[int] = ..., is_done: bool = ..., old_cluster_runs: bool = ..., founder: _Optional[int] = ..., last_seq: _Optional[int] = ..., complete_us: _Optional[int] = ..., members: _Optional[_Iterable[int]] = ..., left_out: _Optional[_Iterable[int]] = ..., archive_warning: _Optional[str] = ...) -> None: ...
+
+class PromoteRequest(_message.Message):
+    __slots__ = ["accept_loss", "cluster_id"]
+    ACCEPT_LOSS_FIELD_NUMBER: _ClassVar[int]
+    CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
+    accept_loss: bool
+    cluster_id: int
+    def __init__(self, cluster_id: _Optional[int] = ..., accept_loss: bool = ...) -> None: ...
 
 class ReadReply(_message.Message):
     __slots__ = ["cluster_id", "commit_seq", "consumer_as_of_seq", "extras", "log_id", "next_seq", "not_compacted", "omitted_before_offset", "records", "truncated_before_us"]

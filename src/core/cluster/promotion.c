@@ -288,6 +288,9 @@ void promotion_request(struct core *c, const struct core_event *event, struct co
             (struct promote_plan){.cluster_id = c->bootstrap.cluster_id, .is_done = true};
     } else if (c->successor) {
         core_not_leader(c, fx, event->token);
+    } else if (c->contacts.is_removed) {
+        fx_refuse(c, fx, event->token, REPLOG_FAILED_PRECONDITION,
+                  "this member was removed from its cluster: ask a standby that was not");
     } else if (!has_set) {
         fx_refuse(c, fx, event->token, REPLOG_FAILED_PRECONDITION,
                   "this member knows no standby that has caught up since it was added");
