@@ -12,7 +12,7 @@
 
 /* Causes that only members send to each other. The leader lacks records of the refused member: */
 #define CAUSE_LEADER_LACKS ((replog_cause)100)
-/* A recovery or a promotion has replaced the cluster of the refused member by that with the id `number`: */
+/* A recovery or a promotion has replaced the refused member's cluster by cluster `number`: */
 #define CAUSE_CLUSTER_REPLACED ((replog_cause)101)
 
 /* Causes of DATA_LOSS that stay in the process. The store's files are intact, but lack entries: */

@@ -19,8 +19,8 @@ struct hold_reach {
  * Of each member, lists only the slowest reader of a kind. Only for a leader. */
 void holds_add_readers(const struct core *c, struct hold_reach reach,
                        struct replica_holder *held_by, unsigned *n_held_by);
-/* Returns the disk space that a standby takes which needs the log from `seq` on, if that exceeds the
- * limit of a hold on the other members. Otherwise returns 0. Only for a leader. */
+/* Returns the disk space that a standby takes which needs the log from `seq` on, if that exceeds
+ * the limit of a hold on the other members. Otherwise returns 0. Only for a leader. */
 uint64_t holds_standby_excess(const struct core *c, uint64_t seq);
 
 #endif

@@ -2,8 +2,8 @@
  *
  * 1. The member that an operator asks canvasses all others for their stances. The *founder* is the
  *    standby with the newest log that has a complete store, and that a majority can support.
- * 2. The founder, once it is asked, requests promises. A standby promises itself only once, and only
- *    if it knows no leader, and its log is no newer. It then ignores the old cluster for good.
+ * 2. The founder, once it is asked, requests promises. A standby promises itself only once, and
+ *    only if it knows no leader, and its log is no newer. It then ignores the old cluster for good.
  * 3. With the durable promises of a majority of the standbys, the founder adopts its log for a new
  *    cluster, as a recovery does. It counts as promised from then on, so it founds only once.
  * 4. Its hello invites the others, which take the new id. All start again, and elect the founder.

@@ -122,8 +122,8 @@ uint64_t standbys_excess_bytes(struct core *c, const struct config_member *m) {
     return holds_standby_excess(c, m->needed_seq ? m->needed_seq : seq);
 }
 
-/* A standby gives up its state for a copy. One after the other, so a promotion stays possible. It is
- * the turn of the one that has no store, or that was admitted last. */
+/* A standby gives up its state for a copy. One after the other, so a promotion stays possible. It
+ * is the turn of the one that has no store, or that was admitted last. */
 bool standbys_delay_copy(struct core *c, const struct config_member *m) {
     const struct config *config = &c->members.current.config;
     const struct core_peer *own = core_find_peer(c, m->incarnation);

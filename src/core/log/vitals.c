@@ -15,7 +15,7 @@ enum {
 
 /* ---- The disk */
 
-/* Returns true if a member that is in contact with this one, and is no standby, reports no stall. */
+/* Returns true if a member in contact with this one is no standby, and reports no stall. */
 static bool has_relief(const struct core *c) {
     for (unsigned i = 0; i < c->n_peers; i++) {
         const struct core_peer *p = &c->peers[i];
