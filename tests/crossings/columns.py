@@ -21,6 +21,7 @@ from rows import records
 from running import append
 from small_disks import MIB, SMALL, free_mib, healthy_disk, small_disk
 from stage import Stage
+from standbys import take_in
 from versions import NEWEST, release
 
 
@@ -261,6 +262,7 @@ def _begin_with_standbys(x):
     return near, far
 
 
+@pytest.mark.long
 def switch_regions(x):
     """The standbys become the voters, and then standbys again."""
     for region in reversed(_begin_with_standbys(x)):
@@ -271,8 +273,9 @@ def switch_regions(x):
     x.cross()
 
 
+@pytest.mark.long
 def promote_standbys(x):
-    """The standbys lack the latest records and commits."""
+    """The standbys lack the latest records and commits. The voters return as standbys."""
     c = x.stage.c
     near, far = _begin_with_standbys(x)
     x.each("check")
@@ -286,6 +289,9 @@ def promote_standbys(x):
     c.nodes = [node.start() for node in far]
     wait(lambda: all(c.status(at=node) for node in far), 20, "the standbys answer")
     equal(c.cli("standby", "promote", "--yes").ok().json[0]["members"], [4, 5, 6], "the members")
+    for node in near:
+        x.stage.put_aside(node)
+    take_in(c, near)
     x.stage.reconnect()
     x.cross()
 
