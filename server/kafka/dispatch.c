@@ -15,6 +15,7 @@
 #include "server/kafka/connections/quotas.h"
 #include "server/kafka/connections/replies.h"
 #include "server/kafka/connections/request.h"
+#include "server/kafka/share/handlers.h"
 #include "server/kafka/topics/topics.h"
 #include "server/kafka/connections/sasl.h"
 #include "server/kafka/connections/waking.h"
@@ -188,7 +189,8 @@ static void decode(struct request *r) {
     const struct api *api = r->api;
     struct cursor in = {.data = r->frame.data, .size_bytes = r->frame.size_bytes};
     bool ok = kafka_decode(&kafka_header_type, 0, &in, &r->arena, &r->header);
-    bool is_served = r->header.version >= 0 && r->header.version <= api->highest_version;
+    bool is_served =
+        r->header.version >= api_lowest_version(api) && r->header.version <= api->highest_version;
     if (ok && !is_served && api->begin != api_versions_begin) {
         drop_request(r, "is not offered: let the client ask for the versions, or lower its own");
         return;
@@ -343,6 +345,7 @@ void connection_close(struct connection *c) {
     c->stream->ops->close(c->stream);
     c->stream = NULL;
     if (c->newest) leave(c->newest);
+    if (c->has_shared) share_sessions_end(c);
     gate_ticket_forget(&c->frame_ticket);
     gate_ticket_forget(&c->request_ticket);
     quotas_forget(c);

@@ -4,7 +4,6 @@
 
 #define NEVER         "9223372036854775807"
 #define NO_OLD_FORMAT "replog serves no client for Kafka before 0.11"
-#define NO_SHARING    "replog has no share groups"
 #define NO_THROTTLE   "replog does not throttle the replication of a topic"
 #define ONLY_CLEAN    "a leader always needs a majority"
 
@@ -31,7 +30,7 @@ const struct setting_row setting_rows[SETTINGS] = {
     {"compression.gzip.level", "compression.gzip.level", "-1", AS_INT, .lowest = -1},
     {"compression.lz4.level", "compression.lz4.level", "9", .type = AS_INT},
     {"compression.zstd.level", "compression.zstd.level", "3", AS_INT, .lowest = -131072},
-    {"errors.deadletterqueue.group.enable", NULL, "false", AS_BOOLEAN, .caveat = NO_SHARING},
+    {"errors.deadletterqueue.group.enable", NULL, "false", .type = AS_BOOLEAN},
     {"file.delete.delay.ms", "log.segment.delete.delay.ms", "60000", .type = AS_LONG},
     {"flush.messages", "log.flush.interval.messages", "1", .type = AS_LONG},
     {"flush.ms", "log.flush.interval.ms", "0", .type = AS_LONG},

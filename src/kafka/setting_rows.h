@@ -38,7 +38,7 @@ enum setting {
 /* As in DescribeConfigs. */
 enum setting_type { AS_BOOLEAN = 1, AS_STRING, AS_INT, AS_LONG = 5, AS_DOUBLE, AS_LIST };
 enum { TYPE_TOPIC = 2, TYPE_BROKER = 4, TYPE_GROUP = 32 };
-enum { SOURCE_TOPIC = 1, SOURCE_MEMBER = 4, SOURCE_DEFAULT = 5 };
+enum { SOURCE_TOPIC = 1, SOURCE_MEMBER = 4, SOURCE_DEFAULT = 5, SOURCE_GROUP = 8 };
 
 struct setting_row {
     const char *name, *broker_name; /* NULL: brokers have no such setting */

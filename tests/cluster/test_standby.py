@@ -5,7 +5,7 @@ import math
 import shutil
 
 import archives
-from harness import Appender, Cluster, becomes, check, check_once, equal, paused, wait
+from harness import Appender, Cluster, becomes, check, check_once, equal, free_port, paused, wait
 from http_port import scrape
 from kafka_clusters import connect, kafka_cluster
 from kafka_wire import Connection
@@ -44,6 +44,12 @@ def test_a_standby_follows_and_its_absence_is_a_finding_of_its_own(t):
         wait(lambda: lag_s(c[1], far) > 1, 10, "the lag grows")
         equal(standby(c, "status", at=c[1]).ok().json[0]["loss_ms"], None, "the loss")
     wait(lambda: "Healthy" in text_of(c, "status"), 20, "health")
+
+
+def test_a_member_that_is_to_join_creates_no_cluster(t):
+    c = t.cluster(1, ["--join", f"127.0.0.1:{free_port()}"], start=False)
+    c[1].start()
+    c.cli("init", call_ms=10000).fails("has the setting join")
 
 
 def test_a_standby_is_no_broker_until_it_votes(t):

@@ -252,7 +252,7 @@ def replace_member(x):
 
 def _begin_with_standbys(x):
     """Returns the voters and the standbys, which have copied their stores."""
-    x.stage.start().c.stop()  # so that `init` does not reach a standby
+    x.stage.start().c.stop()  # the standbys would refuse `init`
     near, far = list(x.stage.c.nodes), x.stage.add_region()
     x.begin()
     x.stage.turn_over_wal()

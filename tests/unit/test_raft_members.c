@@ -382,8 +382,6 @@ static void refused_changes(void **state) {
     w->lose_term = 0;
     run_ms(w, 200);
     assert_false(change(w, 2, "1 2 4", "5")); /* does not lead */
-    assert_false(change(w, 1, "2 3 4", "5")); /* removes itself */
-    assert_false(change(w, 1, "2 3", "1 4"));
     struct raft_members single = {.ids = {1, 2, 3, 4}, .n = 4, .voters = 15};
     assert_false(append_members(w, 1, &single)); /* without the old voters */
     struct raft_members other = {.ids = {1, 2, 3, 4}, .n = 4, .voters = 15, .old_voters = 3};

@@ -149,6 +149,10 @@ static void the_lag_covers_what_a_standby_lacks(void **state) {
     world_run(w, 3000);
     assert_in_range(lag_at(leader(), 4), 2900, 3200);
     assert_in_range(lag_at(4, 4), 7900, 8400);
+    crash(1 << 4);
+    start(1 << 4);
+    world_run(w, 1000);
+    assert_int_equal(lag_at(4, 4), 0); /* unknown */
     cut(NEAR, FAR, false);
     AWAIT(lag_at(leader(), 4) == 1 && lag_at(4, 4) < 400);
 }

@@ -49,7 +49,7 @@ static void values_are_not_reinterpreted(void **state) {
     struct status_reply status;
     struct consumer_record record;
     assert_true(change_decode_request(BYTES("\10\5\50\1"), &change));
-    assert_false(change_decode_request(BYTES("\10\6"), &change)); /* no such change */
+    assert_false(change_decode_request(BYTES("\10\12"), &change)); /* no such change */
     assert_false(change_decode_request(BYTES("\10\201\200\200\200\20"), &change)); /* 2^32 + 1 */
     assert_false(change_decode_request(BYTES("\52\1\1"), &change)); /* bytes as bool */
     assert_false(change_decode_request(BYTES("\22\1\1"), &change)); /* and as number */

@@ -18,8 +18,10 @@ enum {
     PATIENCE_MS = 20000
 };
 
-static void release(struct request *r) {
+void access_work_end(struct request *r) {
     struct access_work *w = r->state;
+    r->release = NULL;
+    r->on_index = NULL;
     rights_unref(w->rights);
     buffer_free(&w->changes);
 }
@@ -35,7 +37,7 @@ enum step access_work_begin(struct request *r, step_fn *next) {
     struct access_work *w = r->state = REQUEST_NEW(r, struct access_work);
     if (!w) return STEP_DONE;
     w->r = r;
-    r->release = release;
+    r->release = access_work_end;
     r->on_index = take_rights;
     r->arena.limit_bytes = ARENA_BYTES;
     return partitions_index_topics(r, next);

@@ -15,7 +15,8 @@ struct access_work {
     struct log_changing changing; /* must be the first field */
     struct request *r;
     struct rights *rights; /* as of the request's last read index */
-    size_t at;             /* for the handler */
+    size_t at;             /* for the handler, like the next field */
+    void *user;
     struct buffer changes; /* in any order */
     uint64_t confirmed_seq;
     /* The outcome of access_work_commit. After TIMED_OUT, the changes may still take effect. */
@@ -29,6 +30,8 @@ struct access_work {
 
 /* Continues with `next` when the request has its state, with current rights. */
 enum step access_work_begin(struct request *r, step_fn *next);
+/* Frees that state early, so that the request can go on with another one. */
+void access_work_end(struct request *r);
 /* Returns true if an entry counts on this member. */
 bool access_work_counts(const struct access_work *w, const struct right *entry);
 /* Warns a caller of Admin.Kafka of the entries that do not. */

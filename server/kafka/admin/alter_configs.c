@@ -2,6 +2,7 @@
 #include <stdlib.h>
 
 #include "server/kafka/admin/configs.h"
+#include "server/kafka/admin/group_configs.h"
 #include "server/kafka/admin/handlers.h"
 #include "server/kafka/connections/request.h"
 #include "server/kafka/connections/rights.h"
@@ -10,6 +11,7 @@
 struct altering {
     struct kafka_incremental_alter_configs_request edits;
     struct plans plans;
+    struct group_edits groups;
     const struct settings *usual;
     size_t n_partitions;
     bool replaces_all;
@@ -49,7 +51,7 @@ static int compare_names(const void *a, const void *b) {
                          ((const struct kafka_alterable_config *)b)->name);
 }
 
-/* Sorts the edits of a topic. Returns false if it has refused the plan. */
+/* Sorts the edits of a resource. Returns false if it has refused the plan. */
 static bool check_edits(struct request *r, struct plan *plan, struct kafka_alterable_config *edits,
                         size_t n) {
     if (n > 1) qsort(edits, n, sizeof *edits, compare_names);
@@ -116,35 +118,54 @@ static enum step finish_edits(struct request *r) {
     return STEP_DONE;
 }
 
+static enum step edit_topics(struct request *r) {
+    struct altering *x = r->state;
+    if (!(x->usual = configs_default(r))) return STEP_DONE;
+    for (size_t i = 0; i < x->plans.n; i++)
+        if (x->edits.resources.items[i].resource_type == TYPE_TOPIC)
+            plan_edits(r, &x->plans.items[i], &x->edits.resources.items[i]);
+    return x->edits.validate_only ? finish_edits(r) : plans_run(r, x->plans, finish_edits);
+}
+
+static enum step begin_topics(struct request *r) {
+    const struct altering *x = r->state;
+    for (size_t i = 0; i < x->plans.n; i++)
+        if (x->edits.resources.items[i].resource_type == TYPE_TOPIC)
+            return partitions_index_topics(r, edit_topics);
+    return finish_edits(r);
+}
+
 static enum step edit_all(struct request *r) {
     struct altering *x = r->state;
-    x->usual = configs_default(r);
-    if (!x->usual || !KAFKA_FILL(&r->arena, x->plans, x->edits.resources.n)) return STEP_DONE;
+    bool has_groups = false;
+    if (!KAFKA_FILL(&r->arena, x->plans, x->edits.resources.n)) return STEP_DONE;
     for (size_t i = 0; i < x->plans.n; i++) {
-        int64_t type = x->edits.resources.items[i].resource_type;
-        const struct slice name = x->edits.resources.items[i].resource_name;
-        if (type == TYPE_BROKER && r->c->client.has_only_acls)
-            x->plans.items[i].error = rights_need_cluster(r, ACL_ALTER_CONFIGS);
-        if (type == TYPE_GROUP && r->c->client.has_only_acls &&
-            !rights_need(r, ACL_GROUP, name, ACL_ALTER_CONFIGS))
-            x->plans.items[i].error = KAFKA_GROUP_AUTHORIZATION_FAILED;
-        if (type != TYPE_TOPIC)
+        const struct kafka_alterable_resource *in = &x->edits.resources.items[i];
+        struct plan *plan = &x->plans.items[i];
+        plan->topic = in->resource_name;
+        if (in->resource_type == TYPE_GROUP) /* no topic has such a name */
+            plan->topic = request_text(r, "#%.*s", (int)min_u64(plan->topic.size_bytes, 256),
+                                       (const char *)plan->topic.data);
+        if (in->resource_type == TYPE_BROKER && r->c->client.has_only_acls)
+            plan->error = rights_need_cluster(r, ACL_ALTER_CONFIGS);
+        if (in->resource_type == TYPE_GROUP)
+            has_groups |= check_edits(r, plan, in->configs.items, in->configs.n);
+        else if (in->resource_type != TYPE_TOPIC)
             (void)plan_refuse(
-                r, &x->plans.items[i], KAFKA_INVALID_REQUEST,
-                "only the settings of topics can be changed: those of a member are in its configuration file");
-        x->plans.items[i].topic = name;
+                r, plan, KAFKA_INVALID_REQUEST,
+                "only the settings of topics and groups can be changed: those of a member are in its configuration file");
     }
     plans_refuse_repeated(r, &x->plans);
-    for (size_t i = 0; i < x->plans.n; i++)
-        plan_edits(r, &x->plans.items[i], &x->edits.resources.items[i]);
-    return x->edits.validate_only ? finish_edits(r) : plans_run(r, x->plans, finish_edits);
+    x->groups =
+        (struct group_edits){&x->edits, x->plans.items, x->replaces_all, .next = begin_topics};
+    return has_groups ? group_configs_alter(r, &x->groups) : begin_topics(r);
 }
 
 enum step incremental_alter_configs_begin(struct request *r) {
     struct altering *x = r->state = REQUEST_NEW(r, struct altering);
     if (!x) return STEP_DONE;
     x->edits = *(const struct kafka_incremental_alter_configs_request *)r->in;
-    return partitions_index_topics(r, edit_all);
+    return edit_all(r);
 }
 
 enum step alter_configs_begin(struct request *r) {
@@ -163,5 +184,5 @@ enum step alter_configs_begin(struct request *r) {
             to->configs.items[k] = (struct kafka_alterable_config){
                 from->configs.items[k].name, EDIT_SET, from->configs.items[k].value};
     }
-    return partitions_index_topics(r, edit_all);
+    return edit_all(r);
 }

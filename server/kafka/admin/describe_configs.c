@@ -1,7 +1,8 @@
-/* DescribeConfigs and ListConfigResources. Clients cannot change brokers and groups. */
+/* DescribeConfigs and ListConfigResources. Clients cannot change brokers. */
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "access/group_settings.h"
 #include "server/kafka/admin/configs.h"
 #include "server/kafka/admin/handlers.h"
 #include "server/kafka/connections/request.h"
@@ -142,6 +143,17 @@ static void describe_group(struct describing *x, struct plan *plan) {
     if ((plan->error = coordinator_permit(x->r, x->in->resource_name, ACL_DESCRIBE_CONFIGS)))
         return;
     add_number(x, "consumer.session.timeout.ms", CONSUMER_SESSION_MS);
+    for (const struct share_setting *row = share_setting_rows;
+         row < share_setting_rows + SHARE_SETTINGS; row++) {
+        const struct slice own = group_setting_find(x->r->state, x->in->resource_name, row);
+        struct kafka_synonym *chain =
+            is_wanted(x->in, row->name) ? kafka_allocate(&x->r->arena, 2, sizeof *chain) : NULL;
+        if (!chain) continue;
+        chain[0] = (struct kafka_synonym){slice_of_text(row->name), own, SOURCE_GROUP};
+        chain[1] = (struct kafka_synonym){chain->name, slice_of_text(row->usual), SOURCE_DEFAULT};
+        add(x, row->name, row->type, chain + !own.data, 2u - !own.data);
+        x->out->configs.items[x->out->configs.n - 1].read_only = false;
+    }
 }
 
 static void describe(struct describing *x) {
@@ -194,7 +206,19 @@ static enum step describe_all(struct request *r) {
     return STEP_DONE;
 }
 
+static void release_rights(struct request *r) {
+    rights_unref(r->state);
+}
+
+/* The request's state is the table with the settings of groups. */
+static void take_rights(struct request *r, const struct log_table *logs) {
+    rights_unref(r->state);
+    r->state = rights_ref(log_table_rights(logs));
+    r->release = release_rights;
+}
+
 enum step describe_configs_begin(struct request *r) {
+    r->on_index = take_rights;
     return partitions_index_topics(r, describe_all);
 }
 
@@ -205,7 +229,9 @@ static enum step list_resources(struct request *r) {
     const struct kafka_list_config_resources_request *in = r->in;
     struct kafka_list_config_resources_reply *out = r->out;
     const struct brokers *m = brokers_list(r);
-    int64_t types = r->version > 0 && in->resource_types.n == 0 ? TYPE_TOPIC | TYPE_BROKER : 0;
+    const struct rights *rights = r->state;
+    int64_t types =
+        r->version > 0 && in->resource_types.n == 0 ? TYPE_TOPIC | TYPE_BROKER | TYPE_GROUP : 0;
     for (size_t i = 0; i < in->resource_types.n; i++) {
         int64_t type = in->resource_types.items[i].value;
         if (type < TYPE_TOPIC || type > TYPE_GROUP || (type & (type - 1)))
@@ -213,7 +239,8 @@ static enum step list_resources(struct request *r) {
         types |= type;
     }
     if (!m || out->error_code ||
-        !KAFKA_FILL(&r->arena, out->config_resources, m->n_brokers + r->topics->n))
+        !KAFKA_FILL(&r->arena, out->config_resources,
+                    m->n_brokers + r->topics->n + (rights ? rights->n_settings : 0)))
         return STEP_DONE;
     bool sees_all = rights_over_cluster(r, ACL_DESCRIBE_CONFIGS);
     struct kafka_config_resource *next = out->config_resources.items;
@@ -225,6 +252,12 @@ static enum step list_resources(struct request *r) {
         if (topics_is_name(name) && (sees_all || rights_have(r, ACL_TOPIC, name, ACL_DESCRIBE)))
             *next++ = (struct kafka_config_resource){name, TYPE_TOPIC};
     }
+    for (size_t i = 0; i < rights_count(rights) && (types & TYPE_GROUP); i++) {
+        const struct slice name = group_setting_group(rights->items[i]);
+        if (name.data && !(i && slice_equals(name, group_setting_group(rights->items[i - 1]))) &&
+            (sees_all || rights_have(r, ACL_GROUP, name, ACL_DESCRIBE)))
+            *next++ = (struct kafka_config_resource){coordinator_copy_name(r, name), TYPE_GROUP};
+    }
     out->config_resources.n = (size_t)(next - out->config_resources.items);
     return STEP_DONE;
 }
@@ -232,5 +265,6 @@ static enum step list_resources(struct request *r) {
 enum step list_config_resources_begin(struct request *r) {
     struct kafka_list_config_resources_reply *out = r->out;
     out->error_code = rights_need_cluster(r, ACL_DESCRIBE_CONFIGS);
+    r->on_index = take_rights;
     return out->error_code ? STEP_DONE : partitions_index_topics(r, list_resources);
 }

@@ -99,6 +99,7 @@ static replog_status take_index(struct coordinator *k, uint64_t now_ms, replog_e
     const struct topic_log *log = topics_find(k->topics, slice_of_text(GROUP_LOG));
     struct tables *loaded = k->term ? NULL : tables_new(cluster_id_of(replica));
     if (loaded) loaded->txns.port = k->port;
+    if (loaded) loaded->shares.has_letters = &k->port->has_letters;
     struct store *store;
     replog_status status = k->term || loaded ? REPLOG_OK : error_no_memory(err, "the groups");
     if (log && log->topic[TOPIC_POLICY] != TOPIC_HAS_GROUPS)
@@ -271,6 +272,13 @@ void coordinator_tick(struct coordinator *k, uint64_t now_ms) {
     chore_tick(&k->chore, now_ms);
 }
 
+void coordinator_visit(struct coordinator *k, void (*fn)(void *user, struct tables *all),
+                       void *user) {
+    mutex_lock(&k->lock);
+    fn(user, k->tables);
+    mutex_unlock(&k->lock);
+}
+
 /* ---- Requests */
 
 bool coordinator_bound(struct request *r, size_t n_groups, size_t n_partitions) {
@@ -350,8 +358,14 @@ static enum step advance_locked(struct coordinator *k, struct group_request *q, 
         return refuse(q, KAFKA_COORDINATOR_LOADING);
     q->epoch = k->epoch;
     if (!q->is_served) {
+        if (q->handler->as_shared && share_table_find(&k->tables->shares, r->group)) {
+            request_log_refusal(r, NULL,
+                                "this is a share group: give the consumers another group.id");
+            return refuse(q, q->handler->as_shared);
+        }
+        const size_t queued_bytes = writes ? 0 : journal->queue.size_bytes;
         enum step step = q->handler->serve(r, k->tables);
-        if (journal->queue.size_bytes > 0 && writes) chore_wake(&k->chore);
+        if (journal->queue.size_bytes > queued_bytes) chore_wake(&k->chore);
         if (journal->queue.failed || (step == STEP_WAIT && (r->c->closing_ms || r->c->has_ended)))
             return refuse(q, KAFKA_NOT_COORDINATOR);
         if (step != STEP_DONE) return step;

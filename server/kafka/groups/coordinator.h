@@ -13,6 +13,11 @@ void coordinator_free(struct coordinator *k);
 /* Wakes the coordinator's task if it is due. Does not wait. */
 void coordinator_tick(struct coordinator *k, uint64_t now_ms);
 
+/* Calls fn under the coordinator's lock, for work outside a request. `all` is NULL unless the tables
+ * are loaded. */
+void coordinator_visit(struct coordinator *k, void (*fn)(void *user, struct tables *all),
+                       void *user);
+
 /* The queued records whose commit a reply waits for. */
 enum group_wait {
     WAITS_FOR_ALL,   /* the handler may change the table */
@@ -32,7 +37,8 @@ struct group_handler {
     enum group_wait wait;
     bool needs_index; /* a read index comes first, and sets `topics` of the request */
     bool may_end_txn; /* `serve` checks journal_is_behind, so that transactions can always end */
-    step_fn *then;    /* continues the request after `serve` or `refuse`; NULL: it is done */
+    enum kafka_error as_shared; /* the answer if the request's `group` is a share group; OK: none */
+    step_fn *then; /* continues the request after `serve` or `refuse`; NULL: it is done */
 };
 /* Lets the handler answer the request. The tables are at least as new as its read index, if any. A
  * failed index, or a change of the leader, causes NOT_COORDINATOR. */

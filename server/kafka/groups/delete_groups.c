@@ -19,9 +19,14 @@ static enum step serve(struct request *r, struct tables *all) {
     for (size_t i = 0; i < out->results.n; i++) {
         struct kafka_deleted_group *item = &out->results.items[i];
         struct named_group *g = group_table_find(t, item->group_id);
+        struct share_group *shared = share_table_find(&all->shares, item->group_id);
         if ((item->error_code = coordinator_permit(r, item->group_id, ACL_DELETE))) continue;
         had_pending |= g && g->n_holds;
-        if (!g || !group_is_empty(g))
+        if (shared && shared->members.n)
+            item->error_code = KAFKA_NON_EMPTY_GROUP;
+        else if (shared)
+            share_table_delete(&all->shares, shared);
+        else if (!g || !group_is_empty(g))
             item->error_code = g ? KAFKA_NON_EMPTY_GROUP : KAFKA_GROUP_ID_NOT_FOUND;
         else
             group_table_delete(t, g);

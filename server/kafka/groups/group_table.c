@@ -7,6 +7,7 @@
 #include "base/error.h"
 #include "kafka/groups/member_id.h"
 #include "server/kafka/groups/group_store.h"
+#include "server/kafka/groups/sorted.h"
 
 enum {
     HOUR_MS = 3600000,
@@ -65,29 +66,6 @@ struct group_marks group_table_marks(const struct group_table *t, struct slice n
     return found ? found->marks : t->deleted;
 }
 
-/* ---- Sorted arrays of pointers to items that begin with their names */
-
-/* Sets *at to the place of the name, and returns its item, or NULL. */
-static void *search(const void *array, size_t n, struct slice name, size_t *at) {
-    struct slice *const *items = array;
-    size_t i = 0;
-    ARRAY_SKIP_WHILE(i, n, slice_compare(*items[i], name) < 0);
-    *at = i;
-    return i < n && slice_compare(*items[i], name) == 0 ? items[i] : NULL;
-}
-
-static void insert(void *array, size_t *n, size_t at, void *item) {
-    void **items = array;
-    memmove(items + at + 1, items + at, ((*n)++ - at) * sizeof *items);
-    items[at] = item;
-}
-
-static void take_out(void *array, size_t *n, size_t at) {
-    void **items = array;
-    free(items[at]);
-    memmove(items + at, items + at + 1, (--*n - at) * sizeof *items);
-}
-
 /* ---- Offsets */
 
 static size_t offset_bytes(struct slice log, const struct kafka_stored_offset *stored) {
@@ -95,12 +73,12 @@ static size_t offset_bytes(struct slice log, const struct kafka_stored_offset *s
 }
 
 const struct group_offset *group_table_offset(const struct named_group *g, struct slice log) {
-    return g ? search(g->offsets, g->n_offsets, log, &(size_t){0}) : NULL;
+    return g ? sorted_search(g->offsets, g->n_offsets, log, &(size_t){0}) : NULL;
 }
 
 static void remove_offset(struct group_table *t, struct named_group *g, size_t at) {
     t->size_bytes -= offset_bytes(g->offsets[at]->log, &g->offsets[at]->stored);
-    take_out(g->offsets, &g->n_offsets, at);
+    sorted_remove(g->offsets, &g->n_offsets, at);
 }
 
 /* Returns false if out of memory. */
@@ -116,8 +94,8 @@ static bool set_offset(struct group_table *t, struct named_group *g, struct slic
     o->stored.metadata.data = bytes += log.size_bytes + 1;
     if (stored->metadata.size_bytes)
         memcpy(bytes, stored->metadata.data, stored->metadata.size_bytes);
-    if (search(g->offsets, g->n_offsets, log, &at)) remove_offset(t, g, at);
-    insert(g->offsets, &g->n_offsets, at, o);
+    if (sorted_search(g->offsets, g->n_offsets, log, &at)) remove_offset(t, g, at);
+    sorted_insert(g->offsets, &g->n_offsets, at, o);
     t->size_bytes += offset_bytes(log, stored);
     return true;
 }
@@ -148,7 +126,7 @@ bool group_table_commit(struct group_table *t, struct named_group *g, struct sli
 
 void group_table_forget(struct group_table *t, struct named_group *g, struct slice log) {
     size_t at;
-    if (!search(g->offsets, g->n_offsets, log, &at)) return;
+    if (!sorted_search(g->offsets, g->n_offsets, log, &at)) return;
     write_record(t, g, (struct group_record){RECORD_OFFSET, .log = log}, false);
     remove_offset(t, g, at);
 }
@@ -156,18 +134,18 @@ void group_table_forget(struct group_table *t, struct named_group *g, struct sli
 /* ---- Groups */
 
 struct named_group *group_table_find(const struct group_table *t, struct slice name) {
-    return search(t->groups, t->n, name, &(size_t){0});
+    return sorted_search(t->groups, t->n, name, &(size_t){0});
 }
 
 static struct named_group *find_or_add(struct group_table *t, struct slice name, uint64_t now_ms) {
     size_t at;
-    struct named_group *g = search(t->groups, t->n, name, &at);
+    struct named_group *g = sorted_search(t->groups, t->n, name, &at);
     if (g || !ARRAY_GROW(t->groups, t->n, t->capacity)) return g;
     if (!(g = calloc(1, sizeof *g + name.size_bytes))) return NULL;
     g->name = (struct slice){memcpy(g + 1, name.data, name.size_bytes), name.size_bytes};
     g->used_ms = now_ms;
     g->marks = t->deleted;
-    insert(t->groups, &t->n, at, g);
+    sorted_insert(t->groups, &t->n, at, g);
     return g;
 }
 
@@ -234,12 +212,12 @@ static void remove_group(struct group_table *t, size_t at) {
     struct named_group *g = t->groups[at];
     while (g->n_offsets > 0) remove_offset(t, g, g->n_offsets - 1);
     free(g->offsets);
-    while (g->n_holds > 0) take_out(g->holds, &g->n_holds, g->n_holds - 1);
+    while (g->n_holds > 0) sorted_remove(g->holds, &g->n_holds, g->n_holds - 1);
     free(g->holds);
     kafka_group_free(&g->group);
     consumer_group_free(&g->consumers);
     t->size_bytes -= g->counted_bytes;
-    take_out(t->groups, &t->n, at);
+    sorted_remove(t->groups, &t->n, at);
 }
 
 void group_table_delete(struct group_table *t, struct named_group *g) {
@@ -250,7 +228,7 @@ void group_table_delete(struct group_table *t, struct named_group *g) {
     write_record(t, g, (struct group_record){.kind = RECORD_GROUP}, false);
     t->deleted.members_bytes = g->marks.members_bytes;
     t->deleted.offsets_bytes = max_u64(t->deleted.offsets_bytes, g->marks.offsets_bytes);
-    if (search(t->groups, t->n, g->name, &at)) remove_group(t, at);
+    if (sorted_search(t->groups, t->n, g->name, &at)) remove_group(t, at);
 }
 
 /* ---- Offsets in open transactions */
@@ -266,18 +244,19 @@ size_t group_table_pending_bytes(const struct kafka_pending_offset *o) {
 }
 
 bool group_table_is_held(const struct named_group *g, struct slice log) {
-    return g && search(g->holds, g->n_holds, log, &(size_t){0});
+    return g && sorted_search(g->holds, g->n_holds, log, &(size_t){0});
 }
 
 bool group_table_forget_pending(struct named_group *g, struct slice log) {
     size_t at;
-    if (!search(g->holds, g->n_holds, log, &at)) return false;
-    take_out(g->holds, &g->n_holds, at);
+    if (!sorted_search(g->holds, g->n_holds, log, &at)) return false;
+    sorted_remove(g->holds, &g->n_holds, at);
     return true;
 }
 
 int64_t group_table_last_rank(const struct named_group *g, struct slice log) {
-    const struct group_hold *hold = g ? search(g->holds, g->n_holds, log, &(size_t){0}) : NULL;
+    const struct group_hold *hold =
+        g ? sorted_search(g->holds, g->n_holds, log, &(size_t){0}) : NULL;
     const struct group_offset *o = group_table_offset(g, log);
     int64_t rank = o ? o->stored.rank : 0;
     return hold && hold->rank > rank ? hold->rank : rank;
@@ -288,12 +267,12 @@ bool group_table_hold(struct group_table *t, const struct kafka_pending_offset *
     struct named_group *g = group_table_add(t, o->group, now_ms);
     size_t at;
     if (!g || !ARRAY_GROW(g->holds, g->n_holds, g->holds_capacity)) return false;
-    struct group_hold *hold = search(g->holds, g->n_holds, o->log, &at);
+    struct group_hold *hold = sorted_search(g->holds, g->n_holds, o->log, &at);
     if (!hold) {
         if (!(hold = calloc(1, sizeof *hold + o->log.size_bytes))) return false;
         hold->log =
             (struct slice){memcpy(hold + 1, o->log.data, o->log.size_bytes), o->log.size_bytes};
-        insert(g->holds, &g->n_holds, at, hold);
+        sorted_insert(g->holds, &g->n_holds, at, hold);
     }
     hold->n++;
     if (o->rank > hold->rank) hold->rank = o->rank;
@@ -306,11 +285,11 @@ void group_table_release(struct group_table *t, const struct kafka_pending_offse
                          bool commits) {
     struct named_group *g = group_table_find(t, o->group);
     size_t at;
-    struct group_hold *hold = g ? search(g->holds, g->n_holds, o->log, &at) : NULL;
+    struct group_hold *hold = g ? sorted_search(g->holds, g->n_holds, o->log, &at) : NULL;
     CHECK(hold);
     const struct kafka_stored_offset stored = {o->log_id, o->offset, o->metadata,
                                                hold->n > 1 ? o->rank : 0};
-    if (--hold->n == 0) take_out(g->holds, &g->n_holds, at);
+    if (--hold->n == 0) sorted_remove(g->holds, &g->n_holds, at);
     t->size_bytes -= group_table_pending_bytes(o);
     g->marks.offsets_bytes = journal_mark(t->journal); /* a later leader may lack an abort */
     const struct group_offset *old = group_table_offset(g, o->log);

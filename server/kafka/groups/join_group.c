@@ -200,7 +200,7 @@ static enum step serve(struct request *r, struct tables *all) {
 
 enum step join_group_begin(struct request *r) {
     static const struct group_handler handler = {serve, refuse, members_abandon, WAITS_FOR_ALL,
-                                                 .needs_index = false};
+                                                 .as_shared = KAFKA_INCONSISTENT_GROUP_PROTOCOL};
     return coordinator_serve_group(r, ((const struct kafka_join_group_request *)r->in)->group_id,
                                    ACL_READ, &handler);
 }

@@ -7,10 +7,11 @@
 #include "server/kafka/groups/handlers.h"
 #include "server/kafka/topics/partitions.h"
 
-static const char *const type_names[] = {"consumer", "classic"}; /* by group_is_classic */
+enum type { CONSUMER, CLASSIC, SHARE, TYPES };
+static const char *const type_names[TYPES] = {"consumer", "classic", "share"};
 
 struct group_filter {
-    bool has_state[GROUP_ASSIGNING + 1], has_type[2];
+    bool has_state[GROUP_ASSIGNING + 1], has_type[TYPES];
 };
 
 static void refuse(struct request *r, enum kafka_error error) {
@@ -18,24 +19,33 @@ static void refuse(struct request *r, enum kafka_error error) {
         .error_code = error == KAFKA_NOT_COORDINATOR ? KAFKA_COORDINATOR_NOT_AVAILABLE : error};
 }
 
-static enum step serve(struct request *r, struct tables *all) {
-    struct group_table *t = &all->groups;
+static void add(struct request *r, struct slice name, enum group_state state, enum type type,
+                struct slice protocol, bool sees_all) {
     const struct group_filter *filter = r->state;
     struct kafka_list_groups_reply *out = r->out;
-    if (!KAFKA_FILL(&r->arena, out->groups, t->n)) return STEP_DONE;
+    if (!filter->has_state[state] || !filter->has_type[type] ||
+        !(sees_all || rights_have(r, ACL_GROUP, name, ACL_DESCRIBE)))
+        return;
+    out->groups.items[out->groups.n++] =
+        (struct kafka_listed_group){.group_id = coordinator_copy_name(r, name),
+                                    .protocol_type = coordinator_copy_name(r, protocol),
+                                    .group_state = slice_of_text(group_state_name(state)),
+                                    .group_type = slice_of_text(type_names[type])};
+}
+
+static enum step serve(struct request *r, struct tables *all) {
+    struct kafka_list_groups_reply *out = r->out;
+    if (!KAFKA_FILL(&r->arena, out->groups, all->groups.n + all->shares.groups.n)) return STEP_DONE;
     out->groups.n = 0;
     bool sees_all = rights_over_cluster(r, ACL_DESCRIBE);
-    for (size_t i = 0; i < t->n; i++) {
-        const struct named_group *g = t->groups[i];
-        enum group_state state = group_state_of(g);
-        if (!filter->has_state[state] || !filter->has_type[group_is_classic(g)] ||
-            !(sees_all || rights_have(r, ACL_GROUP, g->name, ACL_DESCRIBE)))
-            continue;
-        out->groups.items[out->groups.n++] = (struct kafka_listed_group){
-            .group_id = coordinator_copy_name(r, g->name),
-            .protocol_type = coordinator_copy_name(r, group_text_slice(&g->group.type)),
-            .group_state = slice_of_text(group_state_name(state)),
-            .group_type = slice_of_text(type_names[group_is_classic(g)])};
+    for (size_t i = 0; i < all->groups.n; i++) {
+        const struct named_group *g = all->groups.groups[i];
+        add(r, g->name, group_state_of(g), group_is_classic(g) ? CLASSIC : CONSUMER,
+            group_text_slice(&g->group.type), sees_all);
+    }
+    for (size_t i = 0; i < all->shares.groups.n; i++) {
+        const struct share_group *g = all->shares.groups.items[i];
+        add(r, g->name, share_group_state(g), SHARE, slice_of_text(type_names[SHARE]), sees_all);
     }
     return STEP_DONE;
 }
@@ -64,7 +74,7 @@ enum step list_groups_begin(struct request *r) {
     for (enum group_state s = GROUP_EMPTY; s <= GROUP_ASSIGNING; s++)
         filter->has_state[s] =
             passes(in->states_filter.items, in->states_filter.n, group_state_name(s));
-    for (size_t i = 0; i < 2; i++)
+    for (size_t i = 0; i < TYPES; i++)
         filter->has_type[i] = passes(in->types_filter.items, in->types_filter.n, type_names[i]);
     return partitions_index(r, (struct partitions){0}, 0, list_groups);
 }

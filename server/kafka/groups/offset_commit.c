@@ -134,8 +134,9 @@ static enum step serve_commit(struct request *r, struct tables *all) {
 }
 
 enum step offset_commit_begin(struct request *r) {
-    static const struct group_handler handler = {serve_commit, put_results, NULL, WAITS_FOR_ALL,
-                                                 .needs_index = true};
+    static const struct group_handler handler = {
+        serve_commit,  put_results,         NULL,
+        WAITS_FOR_ALL, .needs_index = true, .as_shared = KAFKA_GROUP_ID_NOT_FOUND};
     const struct kafka_offset_commit_request *in = r->in;
     struct kafka_offset_commit_reply *out = r->out;
     struct partitions *list = r->state = REQUEST_NEW(r, struct partitions);
@@ -169,8 +170,9 @@ static enum step serve_txn_commit(struct request *r, struct tables *all) {
 }
 
 enum step txn_offset_commit_begin(struct request *r) {
-    static const struct group_handler handler = {serve_txn_commit, put_results, NULL, WAITS_FOR_ALL,
-                                                 .needs_index = true};
+    static const struct group_handler handler = {
+        serve_txn_commit, put_results,         NULL,
+        WAITS_FOR_ALL,    .needs_index = true, .as_shared = KAFKA_GROUP_ID_NOT_FOUND};
     const struct kafka_txn_offset_commit_request *in = r->in;
     struct kafka_txn_offset_commit_reply *out = r->out;
     struct txn_commit *x = r->state = REQUEST_NEW(r, struct txn_commit);

@@ -8,8 +8,10 @@
 static const struct {
     const struct table_type *type;
     size_t offset;
-} rows[] = {{&group_table_type, offsetof(struct tables, groups)},
-            {&txn_table_type, offsetof(struct tables, txns)}};
+} rows[] = {
+    {&share_table_type, offsetof(struct tables, shares)}, /* the next row has these keys, too */
+    {&group_table_type, offsetof(struct tables, groups)},
+    {&txn_table_type, offsetof(struct tables, txns)}};
 enum { N_ROWS = sizeof rows / sizeof *rows };
 
 static void *table_at(struct tables *all, size_t i) {

@@ -5,11 +5,13 @@
 #define SERVER_KAFKA_GROUPS_TABLES_H
 
 #include "server/kafka/groups/group_table.h"
+#include "server/kafka/groups/share_table.h"
 #include "server/kafka/groups/txn_table.h"
 
 struct tables {
     struct journal journal;
     struct group_table groups;
+    struct share_table shares; /* a name that `groups` has cannot enter it, and the reverse */
     struct txn_table txns;
 };
 

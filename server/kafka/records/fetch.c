@@ -23,6 +23,7 @@
 
 enum {
     FIRST_VERSION = 4, /* with batches of format 2 */
+    ZSTD_VERSION = 10,
     MOST_WAIT_MS = 60000,
     STORE_WAIT_MS = 500,
     MEMORY_WAIT_MS = 500,
@@ -281,6 +282,9 @@ static enum step begin_with_names(struct request *r) {
     struct fetch *x = r->state = REQUEST_NEW(r, struct fetch);
     if (!x) return STEP_DONE;
     x->reads_committed = in->isolation_level != 0;
+    x->max_bytes = in->max_bytes;
+    x->takes_zstd = r->version >= ZSTD_VERSION;
+    x->takes_loans = true;
     x->session = fetch_session_begin(r);
     if (out->error_code) return STEP_DONE;
     if (x->session) {

@@ -11,7 +11,6 @@
 #include "base/clock.h"
 
 enum {
-    ZSTD_VERSION = 10,
     LARGE_BLOCK_BYTES = 8 << 10, /* a smaller block may be read twice */
     REPLY_BYTES = 4 << 20,
     SCARCE_REPLY_BYTES = REPLIES_FREE_BYTES, /* while many replies wait for their clients */
@@ -33,7 +32,7 @@ struct filling {
 };
 
 static void find_limit(const struct request *r, const struct partition *p, struct filling *g) {
-    int64_t asked_bytes = ((const struct kafka_fetch_request *)r->in)->max_bytes;
+    int64_t asked_bytes = ((const struct fetch *)r->state)->max_bytes;
     int64_t own_bytes = ((const struct kafka_fetch_partition *)p->in)->partition_max_bytes;
     g->is_scarce = atomic_load(&r->c->port->held_bytes) > PORT_HELD_BYTES / 2;
     size_t room_bytes = min_u64(asked_bytes > 0 ? (size_t)asked_bytes : 0,
@@ -42,6 +41,14 @@ static void find_limit(const struct request *r, const struct partition *p, struc
     room_bytes -= min_u64(g->others_bytes, room_bytes);
     g->limit_bytes = min_u64(own_bytes > 0 ? (size_t)own_bytes : 0, room_bytes);
     g->fills_reply = g->limit_bytes == room_bytes;
+}
+
+static const struct fetch *fetch_of(const struct filling *g) {
+    return g->reader.r->state;
+}
+
+static bool has_stopped(const struct fetched *f) {
+    return f->stop_offset && f->offset >= f->stop_offset;
 }
 
 static bool is_reply_empty(const struct filling *g) {
@@ -109,6 +116,7 @@ static void add_records(struct filling *g, const struct source_block *block, siz
     for (struct block_walk at = {0};
          offset < end && block_next(block->bytes, &block->header, &at, &record); offset++) {
         if (offset < f->offset) continue;
+        if (has_stopped(f)) return;
         f->is_full = !add_record(g, &record, offset, block->header.timestamp_us,
                                  is_reply_empty(g) ? SIZE_MAX : limit_bytes);
         if (f->is_full) return;
@@ -121,7 +129,7 @@ static bool may_copy(const struct filling *g, struct slice batch, uint64_t offse
         kafka_get(batch.data + KAFKA_AT_COUNT, 4) > 1)
         return false;
     return offset >= g->f->offset &&
-           (g->reader.r->version >= ZSTD_VERSION || kafka_batch_codec(batch) != KAFKA_ZSTD);
+           (fetch_of(g)->takes_zstd || kafka_batch_codec(batch) != KAFKA_ZSTD);
 }
 
 /* Adds only the header of a large batch, and the rest as a loan. Returns false if it cannot. */
@@ -130,7 +138,7 @@ static bool lend_batch(struct filling *g, struct slice batch, uint64_t offset) {
     const struct slice rest = {batch.data + KAFKA_BATCH_HEADER_BYTES,
                                batch.size_bytes - KAFKA_BATCH_HEADER_BYTES};
     struct buffer *out = &g->f->batches.bytes;
-    if (g->is_scarce || !c->scan || !c->store->ops->scan_hold ||
+    if (g->is_scarce || !fetch_of(g)->takes_loans || !c->scan || !c->store->ops->scan_hold ||
         (kafka_get(batch.data + KAFKA_AT_ATTRIBUTES, 2) & KAFKA_APPEND_TIME) ||
         !loans_have_room(g->reader.r, rest.size_bytes))
         return false;
@@ -162,6 +170,7 @@ static enum read_result add_slab(struct filling *g) {
     struct slice rest = g->reader.source.kept.entry.batches;
     for (struct kept_batch b; kept_slab_next_batch(&rest, &b);) {
         if (b.last_offset < f->offset) continue;
+        if (has_stopped(f)) return READ_OK;
         if (!may_copy(g, b.bytes, b.first_offset)) return reader_open_slab(&g->reader);
         if (!copy_batch(g, b.bytes, b.first_offset, (uint64_t)b.latest_ms * 1000)) return READ_OK;
         f->offset = b.last_offset + 1;
@@ -227,7 +236,8 @@ static enum read_result add_blocks(struct request *r, struct partition *p, struc
     if (result == READ_OK) result = reader_seek(&g->reader, f->offset);
     g->place.seq = g->reader.seq;
     g->reader.source.takes_slabs = true;
-    while (result == READ_OK && !f->is_full && !(result = reader_next(&g->reader, &block))) {
+    while (result == READ_OK && !f->is_full && !has_stopped(f) &&
+           !(result = reader_next(&g->reader, &block))) {
         if (block.offset > max_u64(f->offset, g->reader.source.kept.end_offset)) {
             request_log_refusal(r, p->log, "the store lacks records before its next block");
             p->error = KAFKA_STORAGE_ERROR;

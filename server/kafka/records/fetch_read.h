@@ -1,4 +1,5 @@
-/* fetch_read.h: the state of a Fetch, and how the records of one partition enter its reply. */
+/* fetch_read.h: the state of a Fetch, and how the records of one partition enter its reply. The
+ * state of a ShareFetch begins with it. `in` of each partition is a kafka_fetch_partition. */
 #ifndef SERVER_KAFKA_RECORDS_FETCH_READ_H
 #define SERVER_KAFKA_RECORDS_FETCH_READ_H
 
@@ -9,6 +10,7 @@ struct fetched {
     struct kafka_batches batches;
     uint64_t offset;      /* of the next record to add */
     uint64_t owed_offset; /* the readable end as of the read index */
+    uint64_t stop_offset; /* no batch is added from here on; 0: no limit */
     bool is_due;          /* the partition has to be read, also without a change */
     bool is_full;
 };
@@ -18,6 +20,8 @@ struct fetch {
     struct fetch_session *session; /* NULL: none. Otherwise `list` has only its due partitions */
     struct fetched *fetched;       /* one for each partition, without a session */
     size_t n_checked;              /* the first partitions of `list`, whose offsets are checked */
+    int64_t max_bytes;
+    bool takes_zstd, takes_loans;
     bool reads_committed, is_at_follower, is_steered;
     enum kafka_error refusal; /* of all partitions */
     uint64_t target;          /* the follower to which the leader sends the consumer; 0: none */

@@ -1,24 +1,20 @@
 /* ListOffsets, OffsetForLeaderEpoch and DeleteRecords. */
 #include "base/check.h"
-#include "kafka/batches/packed.h"
 #include "server/kafka/records/handlers.h"
 #include "server/kafka/topics/plans.h"
-#include "server/kafka/records/reader.h"
+#include "server/kafka/records/time_search.h"
 #include "server/kafka/connections/request.h"
 #include "server/kafka/connections/rights.h"
 
 enum { LATEST = -1, EARLIEST = -2, MAX_TIMESTAMP = -3, EARLIEST_LOCAL = -4 };
-enum { SEARCH_MS = 60000, STEP_BYTES = 1 << 20, ARCHIVE_MS = 100 };
+enum { SEARCH_MS = 60000, ARCHIVE_MS = 100 };
 
 struct search {
     struct partitions list;
     struct archive_wait archive;
-    size_t next;         /* the partition whose turn it is */
-    uint64_t offset;     /* no earlier record of that partition reaches time_ms */
-    uint64_t seq;        /* at which the reading continues; 0: the search has to seek */
-    uint64_t end_offset; /* at which the search seeks again */
-    int64_t time_ms;     /* the search finds the first record with at least this time */
-    int64_t most_ms;     /* for MAX_TIMESTAMP: no record has a later time */
+    size_t next; /* the partition whose turn it is */
+    struct time_search time;
+    int64_t most_ms; /* for MAX_TIMESTAMP: no record has a later time */
     bool reads_committed;
     bool has_begun;     /* the search in the partition `next` */
     struct plans plans; /* for DeleteRecords, one for each partition */
@@ -47,7 +43,6 @@ static enum step after(struct request *r, enum read_result result) {
         refuse(r, &x->list.items[x->next], KAFKA_TIMED_OUT,
                "the search has not ended within 60 s, or before its connection: retry");
     request_report_progress(r, ++x->next, x->list.n);
-    x->seq = x->offset = 0;
     x->has_begun = false;
     return STEP_AGAIN;
 }
@@ -62,49 +57,14 @@ static enum step ask_index(struct request *r, unsigned flags, step_fn *next) {
 
 /* ---- ListOffsets */
 
-/* Puts the block's first record from wanted_ms on into the reply. Returns false if it has none. */
-static bool find_time(const struct partition *p, const struct source_block *block,
-                      int64_t wanted_ms) {
-    struct kafka_listed_partition *out = p->out;
-    uint64_t offset = block->offset, end = offset + block_data_count(&block->header);
-    replog_record record;
-    for (struct block_walk at = {0};
-         offset < end && block_next(block->bytes, &block->header, &at, &record); offset++) {
-        int64_t time_ms = kafka_time_of(&record, block->header.timestamp_us);
-        if (offset < p->start_offset || time_ms < wanted_ms) continue;
-        out->offset = (int64_t)offset;
-        out->timestamp = time_ms;
-        return true;
-    }
-    return false;
-}
-
-/* Reads the next blocks that may have the time. */
 static enum read_result search_time(struct request *r, struct partition *p) {
+    struct kafka_listed_partition *out = p->out;
     struct search *x = r->state;
-    struct reader reader;
-    struct source_block block;
-    size_t until_bytes = r->c->work_bytes + STEP_BYTES;
-    enum read_result result = reader_open(&reader, r, p, x->reads_committed, &x->archive);
-    x->offset = max_u64(x->offset, p->start_offset);
-    if (x->seq && x->offset < x->end_offset && !read_source_lacks(&reader.source, x->seq))
-        reader.seq = x->seq;
-    else if (result == READ_OK)
-        result = reader_seek_time(&reader, x->offset, x->time_ms, &x->end_offset);
-    while (result == READ_OK && (result = reader_next(&reader, &block)) == READ_OK) {
-        /* A slab begins before the offset. A step that ended there would never get further. */
-        if (reader.source.kept.scan && block.offset < x->offset) continue;
-        bool is_older = !block.is_aborted && (block.header.flags & BLOCK_PACKED) &&
-                        kafka_latest_ms(block.bytes, &block.header) < x->time_ms;
-        if (!is_older && !block.is_aborted &&
-            ((result = reader_unpack(&reader, &block)) || find_time(p, &block, x->time_ms)))
-            break;
-        x->offset = max_u64(x->offset, block.offset + block_data_count(&block.header));
-        if (r->c->work_bytes >= until_bytes || x->offset >= x->end_offset) result = READ_AGAIN;
-    }
-    x->seq = reader.seq;
-    reader_close(&reader);
-    return result;
+    enum read_result result = time_search_step(&x->time, r, p, &x->archive);
+    if (result != READ_OK) return result;
+    out->offset = (int64_t)x->time.found_offset;
+    out->timestamp = x->time.found_ms;
+    return READ_OK;
 }
 
 /* Halves the range of the latest time with each search. The reply has the best record so far. */
@@ -113,11 +73,11 @@ static enum read_result search_latest(struct request *r, struct partition *p) {
     struct search *x = r->state;
     enum read_result result = search_time(r, p);
     if (result != READ_OK && result != READ_ENDS) return result;
-    if (result == READ_ENDS) x->most_ms = x->time_ms - 1;
+    if (result == READ_ENDS) x->most_ms = x->time.time_ms - 1;
     if (best->timestamp >= x->most_ms) return READ_OK;
-    x->time_ms = x->most_ms - (x->most_ms - best->timestamp) / 2;
-    x->offset = (uint64_t)best->offset;
-    x->seq = 0;
+    x->time.time_ms = x->most_ms - (x->most_ms - best->timestamp) / 2;
+    x->time.offset = (uint64_t)best->offset;
+    x->time.seq = 0;
     return READ_AGAIN;
 }
 
@@ -142,7 +102,8 @@ static void begin_partition(struct request *r, struct partition *p) {
     if (in->timestamp == EARLIEST_LOCAL)
         out->offset = (int64_t)max_u64(p->start_offset, p->archived_offset);
     x->has_begun = !p->error && needs_search(in);
-    x->time_ms = in->timestamp > 0 ? in->timestamp : 0;
+    x->time = (struct time_search){.time_ms = in->timestamp > 0 ? in->timestamp : 0,
+                                   .reads_committed = x->reads_committed};
     x->most_ms = INT64_MAX;
 }
 

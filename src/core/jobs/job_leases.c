@@ -157,8 +157,10 @@ struct job_record *job_lease_give(struct job_window *w, struct job *job,
      * at once is never confirmed either. */
     job->is_unconfirmed = taker->is_unconfirmed && !job->state.token;
     job->state.lease_ms = 0;
-    record->token = job->state.token = taker->token;
-    record->attempt = ++job->state.attempts;
+    job->state.token = taker->token;
+    job->state.attempts++;
+    if (record) record->token = taker->token;
+    if (record) record->attempt = job->state.attempts;
     job_lease_begin(w, job, taker->answer_ms, 1);
     set_leased(w, job, taker->worker, now.us);
     return record;

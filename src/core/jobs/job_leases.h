@@ -37,7 +37,7 @@ struct job_taker {
     bool is_full;
     uint64_t large_seq; /* of the next job, if the taker cannot take its value */
 };
-/* Leases a job that is ready. Returns its record, which the caller owns. */
+/* Leases a job that is ready. Returns its record, if any, which the caller owns. */
 struct job_record *job_lease_give(struct job_window *w, struct job *job,
                                   const struct job_taker *taker, struct job_time now);
 /* Lets a new lease and its time limit begin at this time, in a batch of n_batch jobs. */

@@ -5,6 +5,7 @@
 #include "base/array.h"
 #include "base/error.h"
 #include "base/hash.h"
+#include "kafka/share_run.h"
 #include "record/topic_names.h"
 
 struct lag_members {
@@ -39,6 +40,24 @@ uint64_t lag_of(const struct lag_log *log, int64_t offset, bool is_assigned) {
     return log->end_offset - min_u64(next, log->end_offset);
 }
 
+struct partition_lag lag_of_share(const struct lag_log *log,
+                                  const struct kafka_stored_share *share) {
+    const uint64_t next = max_u64((uint64_t)share->next_offset, log->start_offset);
+    struct partition_lag p = {share->log, (int64_t)next, .end_offset = log->end_offset};
+    for (size_t i = share->runs.n; i-- > 0;) {
+        const struct kafka_stored_run *run = &share->runs.items[i];
+        const uint64_t first =
+            max_u64((uint64_t)run->offset, run->fate == SHARE_WAITS ? log->start_offset : 0);
+        const uint64_t end = (uint64_t)(run->offset + run->count);
+        if (first >= end) continue;
+        p.offset = (int64_t)first;
+        p.n_open += end - first;
+        p.n_failing += run->attempts ? end - first : 0;
+    }
+    p.lag = p.n_open + lag_of(log, (int64_t)next, false);
+    return p;
+}
+
 static void put_sized(struct buffer *out, struct slice bytes) {
     buffer_u32(out, (uint32_t)bytes.size_bytes);
     if (bytes.size_bytes) buffer_append(out, bytes.data, bytes.size_bytes);
@@ -56,8 +75,8 @@ static void count(struct lag_walk *w, struct slice name, const struct lag_log *l
                                     log->end_offset,
                                     lag_of(log, offset, assigned != NULL),
                                     assigned ? assigned->member : 0,
-                                    assigned ? sized_at(&w->bytes, assigned->client_at)
-                                             : (struct slice){0}};
+                                    .client = assigned ? sized_at(&w->bytes, assigned->client_at)
+                                                       : (struct slice){0}};
     w->group.lag += p.lag;
     w->group.position += offset > 0 ? (uint64_t)offset : 0;
     if (w->on_partition) w->on_partition(w->user, &p);
@@ -154,14 +173,34 @@ static replog_status take_offset(struct lag_walk *w, const struct group_record *
     return REPLOG_OK;
 }
 
+static replog_status take_share(struct lag_walk *w, const struct group_record *r,
+                                replog_error *err) {
+    struct lag_log log;
+    w->group.is_share_group = true;
+    w->group.n_members += r->kind == RECORD_SHARE_MEMBER;
+    w->group.state = w->group.n_members ? GROUP_STABLE : GROUP_EMPTY;
+    if (r->kind != RECORD_SHARE) return REPLOG_OK;
+    replog_status status = w->find_log(w->user, r->share.log, &log, err);
+    if (status != REPLOG_OK || log.id != r->log_id)
+        return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
+    const struct partition_lag p = lag_of_share(&log, &r->share);
+    w->group.lag += p.lag;
+    w->group.n_open += p.n_open;
+    w->group.n_failing += p.n_failing;
+    w->group.position += p.end_offset - min_u64(p.lag, p.end_offset);
+    if (w->on_partition) w->on_partition(w->user, &p);
+    return REPLOG_OK;
+}
+
 replog_status lag_walk_take(struct lag_walk *w, const struct group_record *r, replog_error *err) {
-    if (r->kind >= RECORD_CONSUMER_GROUP)
+    if (r->kind == RECORD_CONSUMER_GROUP || r->kind == RECORD_CONSUMER)
         return keep_early(w, r) ? REPLOG_OK : error_no_memory(err, "a group's assignments");
-    if (!r->log.size_bytes || slice_compare(r->name, slice_of_text(w->group.name)) != 0) {
+    if (r->kind == RECORD_GROUP || slice_compare(r->name, slice_of_text(w->group.name)) != 0) {
         replog_status status = lag_walk_finish(w, err);
         if (status != REPLOG_OK) return status;
         memcpy(w->group.name, r->name.data, r->name.size_bytes);
     }
+    if (r->kind >= RECORD_SHARE_GROUP) return take_share(w, r, err);
     if (r->log.size_bytes) return take_offset(w, r, err);
     return take_members(w, &r->group) ? REPLOG_OK : error_no_memory(err, "a group's assignments");
 }

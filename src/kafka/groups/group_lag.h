@@ -1,7 +1,8 @@
 /* group_lag.h: the lag of groups, from the entries of GROUP_LOG in the order of their keys.
  *
  * A partition lags by its records from the committed offset on. Without such an offset, it lags by
- * all its records while it is assigned to a member. */
+ * all its records while it is assigned to a member. In a share group, it lags by its unfinished
+ * records. */
 #ifndef KAFKA_GROUPS_GROUP_LAG_H
 #define KAFKA_GROUPS_GROUP_LAG_H
 
@@ -21,13 +22,21 @@ struct partition_lag {
     uint64_t end_offset, lag;
     uint32_t member;     /* the number of its owner in the group, from 1 on; 0: none */
     struct slice client; /* the instance id of that member, or else its client id */
+    /* Of a share group: the unfinished records that it has opened, and those of them that have failed. */
+    uint64_t n_open, n_failing;
 };
+/* Returns the figures of a share group in a partition. `offset` is its first unfinished record. */
+struct partition_lag lag_of_share(const struct lag_log *log,
+                                  const struct kafka_stored_share *share);
+
 struct group_lag {
     char name[GROUP_MAX_NAME_BYTES + 1];
     enum group_state state;
     bool is_consumer_group; /* of KIP-848 */
+    bool is_share_group;
     uint64_t n_members, lag;
-    uint64_t position; /* the sum of its committed offsets */
+    uint64_t n_open, n_failing; /* as in struct partition_lag */
+    uint64_t position;          /* the sum of its committed offsets, or of its finished records */
 };
 /* Returns the number that stands for the group where its name is hidden. */
 uint64_t group_lag_id(const struct group_lag *group);

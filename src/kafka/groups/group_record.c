@@ -1,10 +1,12 @@
 #include "kafka/groups/group_record.h"
 
+#include "kafka/share_run.h"
 #include "record/control_record.h"
 #include "record/topic_names.h"
 
-enum { CONSUMER_TYPE = 'g', CONSUMER_VERSION = 0, SEAT_BYTES = 2, ARENA_BYTES = 4 << 20 };
+enum { CONSUMER_TYPE = 'g', SEAT_BYTES = 2, ARENA_BYTES = 4 << 20 };
 enum { RANK_BYTES = 8 };
+enum { SHARE_TYPE = 's', SHARE_VERSIONS = 3, LOG_ID_BYTES = 8, SHARE_MAX_JOBS = 1 << 16 };
 
 enum group_state group_state_with(enum group_state state,
                                   const struct kafka_stored_consumer_group *group,
@@ -54,33 +56,63 @@ static const struct {
     [RECORD_OFFSET] = {&kafka_stored_offset_type, offsetof(struct group_record, offset)},
     [RECORD_CONSUMER_GROUP] = {&kafka_stored_consumer_group_type,
                                offsetof(struct group_record, consumer_group)},
-    [RECORD_CONSUMER] = {&kafka_stored_consumer_type, offsetof(struct group_record, consumer)}};
+    [RECORD_CONSUMER] = {&kafka_stored_consumer_type, offsetof(struct group_record, consumer)},
+    [RECORD_SHARE_GROUP] = {&kafka_stored_share_group_type,
+                            offsetof(struct group_record, share_group)},
+    [RECORD_SHARE_MEMBER] = {&kafka_stored_share_member_type,
+                             offsetof(struct group_record, share_member)},
+    [RECORD_SHARE] = {&kafka_stored_share_type, offsetof(struct group_record, share)}};
+
+bool group_record_is_shared(struct slice key) {
+    return key.size_bytes >= 2 && !key.data[0] && key.data[1] == SHARE_TYPE;
+}
 
 bool group_record_has_key(struct slice key) {
-    return key.size_bytes >= 2 && (key.data[0] || key.data[1] == CONSUMER_TYPE);
+    return key.size_bytes >= 2 &&
+           (key.data[0] || key.data[1] == CONSUMER_TYPE || key.data[1] == SHARE_TYPE);
 }
 
 void group_record_put_key(struct buffer *out, const struct group_record *r) {
-    uint8_t seat[SEAT_BYTES];
+    const uint8_t type[] = {0, r->kind >= RECORD_SHARE_GROUP ? SHARE_TYPE : CONSUMER_TYPE};
+    uint8_t seat[SEAT_BYTES], pair[1 + LOG_ID_BYTES] = {'p'};
     kafka_put(seat, SEAT_BYTES, (int64_t)r->seat);
-    if (r->kind >= RECORD_CONSUMER_GROUP) buffer_append(out, (uint8_t[]){0, CONSUMER_TYPE}, 2);
+    kafka_put(pair + 1, LOG_ID_BYTES, (int64_t)r->log_id);
+    if (r->kind >= RECORD_CONSUMER_GROUP) buffer_append(out, type, sizeof type);
     buffer_append(out, r->name.data, r->name.size_bytes);
     buffer_u8(out, 0);
     if (r->kind == RECORD_OFFSET) buffer_append(out, r->log.data, r->log.size_bytes);
     if (r->kind == RECORD_CONSUMER) buffer_append(out, seat, SEAT_BYTES);
+    if (r->kind == RECORD_SHARE) buffer_append(out, pair, sizeof pair);
+    if (r->kind != RECORD_SHARE_MEMBER) return;
+    buffer_u8(out, 'm');
+    buffer_append(out, r->id.data, r->id.size_bytes);
 }
 
 void group_record_put_value(struct buffer *out, const struct group_record *r) {
-    if (r->kind >= RECORD_CONSUMER_GROUP) buffer_u8(out, CONSUMER_VERSION);
-    kafka_encode(values[r->kind].type, r->offset.rank != 0 || consumer_is_classic(&r->consumer),
+    if (r->kind >= RECORD_CONSUMER_GROUP) buffer_u8(out, (uint8_t)r->version);
+    kafka_encode(values[r->kind].type,
+                 r->version + (r->offset.rank != 0 || consumer_is_classic(&r->consumer)),
                  (const char *)r + values[r->kind].offset, out);
+}
+
+static bool decode_share_key(struct slice rest, struct group_record *r) {
+    r->kind = !rest.size_bytes      ? RECORD_SHARE_GROUP
+              : rest.data[0] == 'm' ? RECORD_SHARE_MEMBER
+                                    : RECORD_SHARE;
+    if (r->kind == RECORD_SHARE_GROUP) return true;
+    r->id = (struct slice){rest.data + 1, rest.size_bytes - 1};
+    if (r->kind == RECORD_SHARE_MEMBER) return group_is_name(r->id);
+    if (rest.data[0] != 'p' || r->id.size_bytes != LOG_ID_BYTES) return false;
+    r->log_id = (uint64_t)kafka_get(r->id.data, LOG_ID_BYTES);
+    return true;
 }
 
 static bool decode_key(struct slice key, struct group_record *r) {
     if (!group_record_has_key(key)) return false;
-    bool has_type = key.data[0] == 0;
+    const bool has_type = key.data[0] == 0, is_shared = group_record_is_shared(key);
     if (has_type) key = (struct slice){key.data + 2, key.size_bytes - 2};
     if (!group_next_name(&key, &r->name) || !group_is_name(r->name)) return false;
+    if (is_shared) return decode_share_key(key, r);
     if (!has_type) {
         r->kind = key.size_bytes ? RECORD_OFFSET : RECORD_GROUP;
         r->log = key;
@@ -105,6 +137,20 @@ static bool is_valid_consumer(const struct kafka_stored_consumer *m) {
     return m->assignor >= ASSIGNOR_NONE && m->assignor <= ASSIGNOR_RANGE && m->rebalance_ms >= 0;
 }
 
+static bool is_valid_share(const struct kafka_stored_share *s) {
+    int64_t end = 0, n_jobs = 0;
+    for (size_t i = 0; i < s->runs.n; i++) {
+        const struct kafka_stored_run *run = &s->runs.items[i];
+        if (run->offset < end || run->count < 1 || run->offset > s->next_offset ||
+            run->count > s->next_offset - run->offset || run->attempts < 0 || run->due_ms < 0 ||
+            run->fate < SHARE_WAITS || run->fate > SHARE_REJECTED)
+            return false;
+        end = run->offset + run->count;
+        n_jobs += run->count;
+    }
+    return name_is_valid(s->log) && s->next_offset >= 0 && n_jobs <= SHARE_MAX_JOBS;
+}
+
 bool group_record_decode(struct slice key, struct slice value, struct kafka_arena *arena,
                          struct group_record *r) {
     struct cursor in = {.data = value.data, .size_bytes = value.size_bytes};
@@ -113,12 +159,13 @@ bool group_record_decode(struct slice key, struct slice value, struct kafka_aren
     kafka_arena_free(arena);
     arena->limit_bytes = ARENA_BYTES;
     if (!decode_key(key, r)) return false;
-    if (r->kind >= RECORD_CONSUMER_GROUP &&
-        (!cursor_bytes(&in, 1) || value.data[0] != CONSUMER_VERSION))
-        return false;
+    if (r->kind >= RECORD_CONSUMER_GROUP) r->version = cursor_u8(&in);
+    if (in.failed || r->version >= (r->kind == RECORD_SHARE ? SHARE_VERSIONS : 1)) return false;
     struct cursor again = in;
-    if (!kafka_decode(values[r->kind].type, 0, &in, arena, (char *)r + values[r->kind].offset))
+    if (!kafka_decode(values[r->kind].type, r->version, &in, arena,
+                      (char *)r + values[r->kind].offset))
         return false;
+    if (r->kind == RECORD_SHARE) return is_valid_share(&r->share);
     if (r->kind == RECORD_CONSUMER && in.offset < in.size_bytes &&
         !kafka_decode(&kafka_stored_consumer_type, 1, &again, arena, &r->consumer))
         return false;

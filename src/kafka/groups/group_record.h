@@ -4,6 +4,9 @@
  *   GROUP 0 LOG          stored_offset. It counts only while that log has this id
  *   0 'g' GROUP 0        stored_consumer_group (KIP-848). The group also has an empty stored_group
  *   0 'g' GROUP 0 SEAT   stored_consumer. SEAT has two bytes, the high one first
+ *   0 's' GROUP 0        stored_share_group
+ *   0 's' GROUP 0 'm' ID stored_share_member
+ *   0 's' GROUP 0 'p' ID stored_share. The id of its log has eight bytes, the high one first
  *
  * If a stored_group has members, the keys of KIP-848 are void: a change of the protocol was stored
  * in part. A group that has only offsets is empty. In keys that begin with NUL, the second byte is
@@ -63,18 +66,34 @@ bool group_has_consumers(struct slice type);
 bool group_next_name(struct slice *names, struct slice *name);
 size_t group_count_names(struct slice names);
 
-enum group_record_kind { RECORD_GROUP, RECORD_OFFSET, RECORD_CONSUMER_GROUP, RECORD_CONSUMER };
+enum group_record_kind {
+    RECORD_GROUP,
+    RECORD_OFFSET,
+    RECORD_CONSUMER_GROUP,
+    RECORD_CONSUMER,
+    RECORD_SHARE_GROUP,
+    RECORD_SHARE_MEMBER,
+    RECORD_SHARE
+};
 struct group_record {
-    enum group_record_kind kind; /* names the valid one of the four values */
+    enum group_record_kind kind; /* names the valid one of the values */
     struct slice name, log;      /* only an offset has a log */
     size_t seat;                 /* only a consumer has one */
     struct kafka_stored_group group;
     struct kafka_stored_offset offset;
     struct kafka_stored_consumer_group consumer_group;
     struct kafka_stored_consumer consumer;
+    struct slice id; /* of a share_member */
+    uint64_t log_id; /* of a share */
+    int version;     /* likewise */
+    struct kafka_stored_share_group share_group;
+    struct kafka_stored_share_member share_member;
+    struct kafka_stored_share share;
 };
 /* Returns false if the key has a type that does not belong to groups. */
 bool group_record_has_key(struct slice key);
+/* Returns true for the keys of share groups among these. */
+bool group_record_is_shared(struct slice key);
 void group_record_put_key(struct buffer *out, const struct group_record *record);
 void group_record_put_value(struct buffer *out, const struct group_record *record);
 /* Decodes an entry. The results point into its bytes, and into the arena, which it frees first.

@@ -37,7 +37,10 @@ replog_status rights_store_miscount(replog_error *err) {
 
 static replog_status load_entry(const struct store_op *op, struct rights **t, uint64_t *n_left,
                                 replog_error *err) {
-    enum { MOST_ENTRIES = RIGHTS_MAX_ACLS + RIGHTS_MAX_QUOTAS + 256 * RIGHTS_MAX_USERS };
+    enum {
+        MOST_ENTRIES =
+            RIGHTS_MAX_ACLS + RIGHTS_MAX_QUOTAS + RIGHTS_MAX_SETTINGS + 256 * RIGHTS_MAX_USERS
+    };
     bool fits = *t ? op->value.size_bytes > BEFORE_VALUE_BYTES && *n_left > 0
                    : is_head(op) && get_u64(op->value.data) <= MOST_ENTRIES;
     if (!fits) return rights_store_miscount(err);

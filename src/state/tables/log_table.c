@@ -495,7 +495,7 @@ static enum log_verdict change_rights(struct log_table *t, uint64_t seq,
     struct rights *next = rights_apply(t->rights, seq, r);
     if (!next) return LOG_NO_MEMORY;
     if (next->n_names > RIGHTS_MAX_USERS || next->n_acls > RIGHTS_MAX_ACLS ||
-        next->n_quotas > RIGHTS_MAX_QUOTAS) {
+        next->n_quotas > RIGHTS_MAX_QUOTAS || next->n_settings > RIGHTS_MAX_SETTINGS) {
         rights_unref(next);
         return LOG_TOO_MANY;
     }

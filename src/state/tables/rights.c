@@ -38,6 +38,8 @@ static void share(struct rights *t, struct right *entry) {
         t->n_users += !right_is_mark(entry) && (is_first || right_is_mark(t->items[t->n - 1]));
     } else if (right_is_quota(entry)) {
         t->n_quotas++;
+    } else if (entry->key.data[0] == RIGHT_GROUP_SETTING) {
+        t->n_settings++;
     } else {
         t->n_acls++;
     }

@@ -1,5 +1,5 @@
-/* rights.h: the users, ACLs and quotas of a cluster, as sorted entries. src/access knows their
- * contents.
+/* rights.h: the users, ACLs, quotas and settings of groups, as sorted entries. src/access knows
+ * their contents.
  *
  * A table never changes: each LOG_ACCESS record makes a new one, which shares the other entries. So
  * any thread may use a table to which it has a reference. NULL is the table before the first
@@ -13,10 +13,16 @@ enum {
     RIGHTS_MAX_USERS = 16384,
     RIGHTS_MAX_ACLS = 65536,
     RIGHTS_MAX_QUOTAS = 65536,
+    RIGHTS_MAX_SETTINGS = 65536,
     RIGHT_PROOF_BYTES = 32
 };
 /* The first byte of a key. The keys of one user differ only in their last byte. */
-enum right_kind { RIGHT_ACL = 'a', RIGHT_QUOTA = 'q', RIGHT_CREDENTIAL = 'u' };
+enum right_kind {
+    RIGHT_ACL = 'a',
+    RIGHT_GROUP_SETTING = 'g',
+    RIGHT_QUOTA = 'q',
+    RIGHT_CREDENTIAL = 'u'
+};
 
 struct right {
     _Atomic uint32_t refs;
@@ -34,7 +40,7 @@ struct rights {
     _Atomic uint32_t refs;
     uint64_t seq;           /* of the last record */
     uint64_t confirmed_seq; /* an administrator has confirmed the anonymous changes up to here */
-    size_t n, n_users, n_acls, n_quotas, n_unconfirmed;
+    size_t n, n_users, n_acls, n_quotas, n_settings, n_unconfirmed;
     size_t n_names; /* also users that have only a mark. All versions must apply one limit to it */
     struct right *items[];
 };
@@ -56,20 +62,24 @@ static inline size_t rights_count(const struct rights *t) {
 }
 /* Returns true if there are users or ACLs. */
 static inline bool rights_decide_access(const struct rights *t) {
-    return t && t->n > t->n_quotas;
+    return t && t->n > t->n_quotas + t->n_settings;
 }
 static inline bool right_is_quota(const struct right *entry) {
     return entry->key.data[0] == RIGHT_QUOTA;
+}
+/* Returns true for the key of a quota or a setting. */
+static inline bool right_permits_nothing(struct slice key) {
+    return key.data[0] == RIGHT_QUOTA || key.data[0] == RIGHT_GROUP_SETTING;
 }
 /* Returns true for the entry that marks a user of 'replog acl apply'. It is no password. */
 static inline bool right_is_mark(const struct right *entry) {
     return entry->key.data[0] == RIGHT_CREDENTIAL &&
            entry->key.data[entry->key.size_bytes - 1] == 0;
 }
-/* Returns true for an entry that does not count on a member with TLS. A quota permits nothing, and
- * so always counts. */
+/* Returns true for an entry that does not count on a member with TLS. */
 static inline bool right_is_unconfirmed(const struct rights *t, const struct right *entry) {
-    return entry->is_anonymous && entry->seq > t->confirmed_seq && !right_is_quota(entry);
+    return entry->is_anonymous && entry->seq > t->confirmed_seq &&
+           !right_permits_nothing(entry->key);
 }
 /* Returns the entry with this key, or NULL. */
 struct right *rights_find(const struct rights *t, struct slice key);
