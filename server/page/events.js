@@ -52,6 +52,8 @@ const NOTABLE = {
   serving: "started",
   settings_need_restart: "needs a restart to apply {settings}",
   settings_reloaded: "reloaded its settings",
+  standby_promised: "left its cluster for a promotion by member {founder}",
+  standbys_promoted: "made a new cluster of the standbys",
   state_not_repaired: "could not read a whole state from the others yet",
   stopping: "is stopping",
   store_caught_up: "has a store that has caught up with its log",

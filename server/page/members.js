@@ -9,6 +9,7 @@ const FINDINGS = {
     damaged : [ "critical", "Data damaged" ],
     disk_stalled : [ "critical", "Disk stalled" ],
     superseded : [ "critical", "Cluster replaced" ],
+    promised : [ "critical", "Left for a promotion" ],
     archive_damaged : [ "critical", "Archive damaged" ],
     stuck : [ "warning", "Stuck" ],
     removed : [ "warning", "Removed" ],
@@ -21,6 +22,8 @@ const FINDINGS = {
     archive_failing : [ "warning", "Archive fails" ],
     archive_suspended : [ "warning", "Backup suspended" ],
     archive_lagging : [ "warning", "Backup lags" ],
+    standby_away : [ "warning", "Standby away" ],
+    standby_lagging : [ "warning", "Standby lags" ],
     starting : [ "info", "Waits for data" ],
     seeding : [ "info", "Seeding" ],
     lagging : [ "info", "Catching up" ],
@@ -38,7 +41,7 @@ function condition(m, status) {
     return [level, m.silence_ms >= 1000 ? `Away for ${duration(m.silence_ms)}` : "Away"];
   }
   const found = FINDINGS[m.finding];
-  if (!hasLeader && found?.[0] !== "critical") {
+  if (!hasLeader && m.online && found?.[0] !== "critical") {
     return ["warning", m.state === "leader" ? "Has no majority" : "Has no leader"];
   }
   return found ?? (m.problem ? ["warning", "Limited service"] : ["ok", "Online"]);
@@ -55,6 +58,13 @@ function disk(m) {
   return total && bar("Disk", `${bytes(free)} free of ${bytes(total)}`, 1 - free / total, level);
 }
 
+// A standby also knows its lag without a leader.
+function standbyLag(m, { standbys }) {
+  const ms = standbys.find(({ id }) => id === m.id)?.lag_ms ?? null;
+  if (ms === null) return "unknown";
+  return ms ? `${ms < 120e3 ? micros(1000 * ms) : duration(ms)} behind` : "none";
+}
+
 function replication(m, status) {
   if (m.online && m.seeding_bytes) {
     return [
@@ -62,6 +72,7 @@ function replication(m, status) {
         m.seeded_bytes / m.seeding_bytes, "info"),
       facts(["Time left", m.seeding_left_ms && `about ${duration(m.seeding_left_ms)}`])];
   }
+  if (m.role === "standby") return facts(["Lag", standbyLag(m, status)]);
   if (!status.leader || m.lag_bytes === null) return facts(["Lag", "unknown"]);
   return facts(["Lag", m.lag_bytes ? `${bytes(m.lag_bytes)} behind` : "none"]);
 }
@@ -149,8 +160,9 @@ function memberCard(m, status, isStale) {
 
 function waitingCard(m, status) {
   const verb = status.members.some(({ id }) => id === m.id) ? "replace" : "add";
+  const hint = verb === "add" ? " For a standby, add --standby." : "";
   return card(m, "empty", ["info", "Waits to join"],
-    el("p", { class: "note" }, prose(`To take it in, run 'replog member ${verb} ${m.id}'.`)));
+    el("p", { class: "note" }, prose(`To take it in, run 'replog member ${verb} ${m.id}'.${hint}`)));
 }
 
 // Without a cluster, `members` is only the configured list, and running peers are in `waiting`.

@@ -202,6 +202,21 @@ static void put_archive(struct buffer *b, const struct member_report *leader) {
                    JSON_NUMBER("local_bytes", f->local_bytes));
 }
 
+/* Has the lags of `replog standby status`. */
+static void put_standbys(struct buffer *b, const struct status_reply *reply) {
+    json_open_array(b, "standbys");
+    for (uint32_t i = 0; i < reply->cluster.n_members; i++) {
+        const replog_member_status *m = &reply->cluster.members[i];
+        const uint64_t lag = reply->places[i].standby_lag;
+        if (strcmp(m->role, "standby") != 0) continue;
+        json_open_object(b, NULL);
+        json_number_member(b, "id", m->id);
+        json_optional_member(b, "lag_ms", lag, lag - 1);
+        json_close_object(b);
+    }
+    json_close_array(b);
+}
+
 void status_json(struct buffer *b, const struct server *s, const struct status_reply *reply,
                  const struct survey *survey) {
     const replog_cluster_status *c = &reply->cluster;
@@ -215,6 +230,7 @@ void status_json(struct buffer *b, const struct server *s, const struct status_r
     json_number_member(b, "retain_bytes", atomic_load(&s->retain_bytes));
     json_number_member(b, "retain_ms", atomic_load(&s->retain_ms));
     json_text_member(b, "retain_beyond", atomic_load(&s->retains_until_both) ? "both" : "either");
+    put_standbys(b, reply);
     put_consumers(b, s->replica);
     put_named_logs(b, s->replica, s->options.http_log_names);
     put_jobs(b, s->replica, s->options.http_log_names);

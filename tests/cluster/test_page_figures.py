@@ -1,16 +1,19 @@
 """Tests that the status page has the same figures as the commands."""
 
 import contextlib
+import json
 import threading
 import time
 
 from browser import browser
 from harness import becomes, check, equal, wait
-from http_port import details, inventory, metric, scrape
+from http_port import details, fetch, inventory, metric, scrape
 from jobs import HOUR_MS, Jobs
 from kafka_clusters import connect, kafka_cluster
 from kafka_wire import batch, numbered
 from named_logs import Logs
+from small_disks import healthy_disk
+from standbys import add_standbys, standby
 
 NAMES = ["--http-log-names", "on"]
 
@@ -129,3 +132,26 @@ def test_a_throttled_caller_shows_with_its_quota(t):
         page.check_layout("callers")
     labels = 'user="ANONYMOUS",client="<b>loader",kind="produce"'
     check(metric(c[1], f"caller_throttled_seconds_total{{{labels}}}") > 0, "the metric")
+
+
+def test_a_standby_shows_its_role_and_its_lag_also_without_a_leader(t):
+    healthy_disk(t)
+    c = t.cluster(1, http=True)
+    gone, far = add_standbys(c, 2)
+    lag = f'.member[data-id="{far.id}"] [data-key="Lag"]'
+    becomes(lambda: json.loads(fetch(c[1], "/status.json"))["standbys"],
+            [{"id": 2, "lag_ms": 0}, {"id": 3, "lag_ms": 0}], 10, "the standbys of the document")
+    equal([s["lag_ms"] for s in standby(c, "status").json[0]["standbys"]], [0, 0], "the command")
+    equal([(scrape(node)["replog_standby"], "replog_consumers" in scrape(node))
+           for node in (c[1], far)], [(0, True), (1, False)], "the metrics")
+    with browser(t, url(far)) as page:
+        page.shows("h1", "can lose 0")
+        page.shows(f'.member[data-id="{far.id}"] .role', "standby")
+        page.shows(lag, "none")
+        gone.kill()
+        page.shows(f'.member.warning[data-id="{gone.id}"]', "Standby away")
+        page.check_layout("standby-away")
+        c[1].kill()
+        page.shows("#health", "No leader")
+        page.shows(f'.member[data-id="{gone.id}"]', "Standby away")
+        page.shows(lag, " s behind")
