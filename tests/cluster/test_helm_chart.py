@@ -3,13 +3,14 @@
 import re
 import shutil
 import ssl
+import urllib.request
 from pathlib import Path
 
 import pytest
 from documents import commands_of, text_of
 from faulty_system import FaultySystem
-from harness import check, equal, free_port, spawn, wait
-from helm import CHART, objects_in, parent_of, pod_of, render, run, template
+from harness import becomes, check, equal, free_port, spawn, wait
+from helm import CHART, installed, objects_in, parent_of, pod_of, render, run, template
 from kafka_messages import call
 from kafka_wire import Connection
 
@@ -36,6 +37,14 @@ MISTAKES = {
     "racks: ['a # b']": "racks",
     "{racks: [a], rackFromNode: true}": "keep one",
     "{racks: [a], settings: {rack: b}}": "keep one",
+    "region: {firstMember: 11}": "set region.join",
+    "region: {firstMember: 11, join: ['1=a:1']}": "set region.address",
+    "region: {address: 'b{member}:1', join: ['3=a:1']}": "member 3 is in region.join and in this",
+    "region: {address: 'b{member}:1', join: ['a:1']}": "region.join",
+    "region: {address: 'b:1'}": "region.address is",
+    "region: {address: 'b:3009{member}', firstMember: 11, join: ['1=a:1']}": "limit 65535",
+    "{region: {address: 'b{member}:1'}, kafka: {enabled: true}}": "set kafka.outside.address",
+    "{region: {address: 'b{member}:1'}, settings: {plaintext_logins: listen}}": "without TLS",
 }
 
 
@@ -166,9 +175,10 @@ def test_helm_takes_the_spellings_of_kubernetes(t):
         template(t, values).fails(message)
 
 
-def issue_certificate(t):
+def issue_certificate(t, *hosts):
     """Does what cert-manager does with the Certificate of the manual."""
     spec = objects_in(manual("cert-manager")[0].replace(".default.", ".shop."))[0]["spec"]
+    spec["dnsNames"] += hosts
     usages = [usage.replace(" auth", "Auth") for usage in spec["usages"] if " auth" in usage]
     request = "openssl req -x509 -newkey rsa:2048 -nodes -days 90".split()
     Path(t.dir, "tls").mkdir()
@@ -184,17 +194,18 @@ def issue_certificate(t):
 def on_this_machine(t, text, env, ports):
     """Replaces the variables, the ports and the paths of secrets in a text for a container."""
     text = re.sub(r"\$\((\w+)\)", lambda m: env[m[1]], text)
-    text = re.sub(r":(7400|7450|9092)\b", lambda m: f":{ports[m[1]]}", text)
+    text = re.sub(r":(7400|7450|9092|9094)\b", lambda m: f":{ports[m[1]]}", text)
     return re.sub(r"/etc/replog(?=/tls|/users)", t.dir, text)
 
 
-def start_pod(t, objects, system, ports, member, zone):
-    """Starts a pod on a loopback address of its own. Returns the words that run a program there."""
+def start_pod(t, objects, system, ports, member, zone, running=None):
+    """Starts a pod on a loopback address of its own, and enters its process into `running`. Returns
+    the words that run a program there."""
     def local(text):
         return (on_this_machine(t, text, env, ports).replace("[::]", f"127.0.0.{member}")
                 .replace("/etc/replog/settings", str(home)).replace("/var/lib/replog", str(home)))
 
-    (home := Path(t.dir, f"pod-{member}")).mkdir()
+    (home := Path(t.dir, f"pod-{member}")).mkdir(exist_ok=True)
     (container,) = pod_of(objects, "replog")["containers"]
     env = dict(re.findall(r"(REPLOG_\w+)=(\S+)", text_of("deploy/image/Containerfile")))
     fields = {"metadata.labels['apps.kubernetes.io/pod-index']": str(member),
@@ -207,8 +218,11 @@ def start_pod(t, objects, system, ports, member, zone):
     for host in (f"replog-{member}.replog", f"replog-{member}.replog.shop.svc"):
         system.point(host, f"127.0.0.{member}")
     inside = ["env", *map("=".join, env.items())]
-    with open(f"{home}.log", "wb") as log:
-        spawn([*inside, f"{system.dir}/run-replogd", *map(local, container["args"])], stderr=log)
+    with open(f"{home}.log", "ab") as log:
+        process = spawn([*inside, f"{system.dir}/run-replogd", *map(local, container["args"])],
+                        stderr=log)
+    if running is not None:
+        running[member] = process
     return inside
 
 
@@ -321,3 +335,113 @@ def test_helm_gives_the_job_the_policies_but_not_the_labels_of_members(t):
     names = [job_of(render(t, text, release="a" * 52))["metadata"]["name"]
              for text in (USERS, USERS, "users: {ann: {secret: a}}")]
     check(names[0] == names[1] != names[2] and len(names[0]) <= 63, f"the Jobs are {names}")
+
+
+def regions():
+    """Returns the values of the manual for the main release, and for that of the standbys."""
+    kafka = "kafka: {enabled: true, outside: {address: 'kafka-{member}.%s.example.com:9094'}}\n"
+    east, west = manual("Standbys in another Kubernetes cluster")[:2]
+    return kafka % "east" + east, kafka % "west" + west
+
+
+def test_helm_numbers_and_exposes_standbys_and_leaves_them_the_users(t):
+    east, west = regions()
+    objects = render(t, west + USERS + "monitoring: {podMonitor: true}\nracks: [a]\n")
+    equal(objects["StatefulSet/bus"]["spec"]["ordinals"], {"start": 11}, "the first pod")
+    for n in (11, 12, 13):
+        for kind, target in (("region", "replog"), ("outside", "outside")):
+            spec = objects[f"Service/bus-{n}-{kind}"]["spec"]
+            equal((*spec["selector"].values(), spec["ports"][0]["targetPort"],
+                   spec["publishNotReadyAddresses"]), (f"bus-{n}", target, True), "a Service")
+    check("rack = a" in objects["ConfigMap/bus"]["data"]["replogd-11.conf"], "the first rack")
+    check("bus-11.bus.shop.svc" in str(objects["PodMonitor/bus"]), "the name in the certificate")
+    equal([name for name in objects if name.startswith("Job/")], [], "a Job would delete users")
+    check("bus-11.bus" in str(job_of(render(t, west, "--set", "region.setsUsers=true"))), "the Job")
+    job_of(render(t, east))
+    check("kind: Job" not in template(t, east, "--set", "region.setsUsers=false").ok().out.decode(),
+          "the main release can leave the users to the other one")
+    equal(pod_of(render(t, west + "members: 1")), pod_of(render(t, west)), "the pod of one standby")
+    notes = run(t, "helm", "install", "bus", CHART, "--dry-run=client", "-f-",
+                values=west).ok().out.decode().partition("NOTES:")[2]
+    check("member add 13 --standby" in notes and "init" not in notes, notes)
+    with installed(t, render(t, west)) as options:
+        render(t, west, *options)
+        template(t, east, *options).fails("firstMember is 1, .*keep 11")
+
+
+def test_helm_pods_become_standbys_switch_and_are_promoted(t):
+    """Each region resolves the names of its own pods, and the addresses of `region`."""
+    east, west = (render(t, values, release="replog") for values in regions())
+    near, far = (1, 2, 3), (11, 12, 13)
+    issue_certificate(t, "*.east.example.com", "*.west.example.com")
+    ports = {port: free_port() for port in ("7400", "7450", "9092", "9094")}
+    systems = {name: FaultySystem(t, name) for name in ("east", "west")}
+    region = {n: "east" if n in near else "west" for n in near + far}
+    for system in systems.values():
+        system.wrap(t.replogd)
+        for n in region:
+            system.point(f"replog-{n}.{region[n]}.example.com", f"127.0.0.{n}")
+            for host in (f"replog-{n}.replog", f"replog-{n}.replog.shop.svc"):
+                system.point(host, "127.0.0.99")  # until a pod of this region has the name
+    pods, running = {}, {}
+    tls = ssl.create_default_context(cafile=f"{t.dir}/tls/ca.crt")
+    tls.load_cert_chain(f"{t.dir}/tls/tls.crt", f"{t.dir}/tls/tls.key")
+    tls.check_hostname = False
+
+    def replog(n, *args):
+        return t.run(*pods[n], systems[region[n]].wrap(t.replog), "--json", "--timeout", "30000",
+                     *map(str, args), timeout=70)
+
+    def start(objects, n):
+        pods[n] = start_pod(t, objects, systems[region[n]], ports, n, "", running)
+
+    def stop(n):
+        running[n].terminate()
+        running[n].wait(30)
+
+    def await_ready(n):
+        def is_ready():
+            url = f"https://127.0.0.{n}:{ports['7450']}/ready"
+            with urllib.request.urlopen(url, context=tls, timeout=5) as reply:
+                return reply.status == 200
+        wait(is_ready, 30, f"pod {n} is ready")
+
+    def add_standbys(numbers, at):
+        for n in numbers:
+            wait(lambda n=n: n in [m["id"] for m in replog(at, "member", "list").json[0]["waiting"]],
+                 20, f"pod {n} waits")
+            replog(at, "member", "add", n, "--standby", "--wait").ok()
+            await_ready(n)
+
+    before = render(t, "kafka: {enabled: true}", release="replog")
+    for n in near:
+        start(before, n)
+    replog(1, "init").ok()
+    for n in reversed(near):  # the rollout of `region`
+        stop(n)
+        start(east, n)
+        await_ready(n)
+    for n in far:
+        start(west, n)
+    add_standbys(far, at=1)
+
+    replog(1, "standby", "switch", "--to", 11).ok()
+    replog(1, "append", "from", "east").ok()
+    becomes(lambda: sorted(b.host for b in call(Connection(ports["9092"], tls), "Metadata", 4,
+                                                topics=[]).brokers),
+            [f"kafka-{n}.west.example.com" for n in far], 20, "the brokers of a client in the east")
+    replog(11, "standby", "switch", "--to", 1).ok()
+
+    becomes(lambda: [s["lag_ms"] for s in replog(1, "standby", "status").json[0]["standbys"]],
+            [0, 0, 0], 20, "the lags")
+    for n in near:
+        running[n].kill()
+    wait(lambda: not replog(11, "standby", "promote", "--dry-run").ok().json[0]["old_cluster_runs"],
+         20, "the standbys notice the loss")
+    replog(11, "standby", "promote", "--yes").ok()
+    for n in near:  # they return with new volumes
+        running[n].wait(30)
+        shutil.rmtree(f"{t.dir}/pod-{n}")
+        start(east, n)
+    add_standbys(near, at=11)
+    equal(replog(1, "get", "from").ok().json[0]["value"], "east", "the record")

@@ -71,6 +71,24 @@ kafka:
     # The networks that a load balancer admits. Empty: all. Its node ports need a firewall.
     sourceRanges: []
 
+# For a cluster with standbys, which has a release in each of two Kubernetes clusters. A switch or a
+# promotion changes which of them votes, and none of these values.
+region:
+  # The number of the first pod and member. Never change it. Above 1, the pods join a cluster.
+  firstMember: 1
+  # HOST:PORT at which all members and clients reach a member, with {member} for its number. Each
+  # member gets the Service NAME-N-region with that port. The certificate must name the hosts.
+  address: ""
+  # The members of the other release, each as N=HOST:PORT.
+  join: []
+  # As in kafka.outside. The ranges must admit the pods of both releases.
+  type: LoadBalancer
+  annotations: {}
+  sourceRanges: []
+  # Runs the Job for users and quotas. Only one release may, because each would delete those of the
+  # other. Default: true if firstMember is 1.
+  # setsUsers: true
+
 archive:
   # s3://BUCKET/PREFIX or https://HOST/BUCKET/PREFIX. Needs `replog archive enable`.
   location: ""

@@ -23,6 +23,17 @@ app.kubernetes.io/name: {{ include "replog.name" . }}
 {{ .Values.tls.secret | default (printf "%s-tls" (include "replog.name" .)) }}
 {{- end }}
 
+{{/* The value `region` with its defaults, which `helm upgrade --reuse-values` may lack, and with
+`numbers`: those of this release's members. */}}
+{{- define "replog.region" -}}
+{{- $region := .Values.region | default dict | deepCopy }}
+{{- $first := $region.firstMember | default 1 | int }}
+{{- $_ := set $region "numbers" (seq $first (add $first .Values.members -1 | int) | splitList " ") }}
+{{- $_ = set $region "type" ($region.type | default "LoadBalancer") }}
+{{- $_ = set $region "setsUsers" (dig "setsUsers" (eq $first 1) $region) }}
+{{- toJson $region }}
+{{- end }}
+
 {{/* The settings whose change restarts the pods. None may depend on the number of members. */}}
 {{- define "replog.settings" -}}
 listen = [::]:7400

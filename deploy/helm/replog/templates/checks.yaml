@@ -35,7 +35,7 @@
   {{- fail "racks, rackFromNode and settings.rack exclude each other: keep one" }}
 {{- end }}
 
-{{- $values := dict "cluster" "members" "join" "members" "access" "access"
+{{- $values := dict "cluster" "members" "join" "region.join" "access" "access"
     "tls_ca" "tls.secret" "tls_cert" "tls.secret" "tls_key" "tls.secret"
     "kafka_listen" "kafka.enabled" "kafka_advertise" "kafka.outside.address"
     "archive" "archive.location" "archive_credentials" "archive.secret"
@@ -59,22 +59,54 @@
   {{- fail "archive.secret has no effect without an archive: set archive.location" }}
 {{- end }}
 
-{{- with .Values.kafka.outside.address }}
-  {{- if not $.Values.kafka.enabled }}
-    {{- fail "kafka.outside.address needs the Kafka port: set kafka.enabled to true" }}
+{{- if and .Values.kafka.outside.address (not .Values.kafka.enabled) }}
+  {{- fail "kafka.outside.address needs the Kafka port: set kafka.enabled to true" }}
+{{- end }}
+
+{{- $region := include "replog.region" . | fromJson }}
+{{- range $key, $service := dict "kafka.outside" .Values.kafka.outside "region" $region }}
+  {{- with $service.address }}
+    {{- $form := `^([-.a-zA-Z0-9]+|\[[0-9a-fA-F:]+\]):[1-9][0-9]{0,4}$` }}
+    {{- if not (and (contains "{member}" .) (regexMatch $form (replace "{member}" "1" .))) }}
+      {{- $example := eq $key "region" | ternary "replog-{member}.example.com:7400" "kafka-{member}.example.com:9094" }}
+      {{- fail (printf "%s.address is %q: write HOST:PORT with {member}, such as %s" $key . $example) }}
+    {{- end }}
+    {{- $port := splitList ":" . | last }}
+    {{- if gt (replace "{member}" (last $region.numbers) $port | atoi) 65535 }}
+      {{- fail (printf "%s.address has the port %s, limit 65535: choose a lower one" $key $port) }}
+    {{- end }}
+    {{- if and (eq $service.type "NodePort") (not (contains "{member}" $port)) }}
+      {{- fail (printf "%s.address needs a node port for each member: write one like 3009{member}" $key) }}
+    {{- end }}
   {{- end }}
-  {{- $form := `^([-.a-zA-Z0-9]+|\[[0-9a-fA-F:]+\]):[1-9][0-9]{0,4}$` }}
-  {{- if not (and (contains "{member}" .) (regexMatch $form (replace "{member}" "1" .))) }}
-    {{- fail (printf "kafka.outside.address is %q: write HOST:PORT with {member}, such as kafka-{member}.example.com:9094" .) }}
-  {{- end }}
-  {{- $port := splitList ":" . | last }}
-  {{- if gt (replace "{member}" (toString $.Values.members) $port | atoi) 65535 }}
-    {{- fail (printf "kafka.outside.address has the port %s, limit 65535: choose a lower one" $port) }}
-  {{- end }}
-  {{- if and (eq $.Values.kafka.outside.type "NodePort") (not (contains "{member}" $port)) }}
-    {{- fail "kafka.outside.address needs a node port for each member: write one like 3009{member}" }}
+  {{- if and $service.sourceRanges (ne $service.type "LoadBalancer") }}
+    {{- fail (printf "%s.sourceRanges restricts only the type LoadBalancer: use a firewall" $key) }}
   {{- end }}
 {{- end }}
-{{- if and .Values.kafka.outside.sourceRanges (ne .Values.kafka.outside.type "LoadBalancer") }}
-  {{- fail "kafka.outside.sourceRanges restricts only the type LoadBalancer: use a firewall" }}
+
+{{- $first := first $region.numbers }}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
+  {{- $start := dig "spec" "ordinals" "start" $first . | toString }}
+  {{- if ne $start $first }}
+    {{- fail (printf "region.firstMember is %s, which would replace the members by empty ones: keep %s" $first $start) }}
+  {{- end }}
+{{- end }}
+{{- if and (ne $first "1") (not $region.join) }}
+  {{- fail "region.firstMember is for pods that join a cluster: set region.join" }}
+{{- end }}
+{{- range $region.join }}
+  {{- $number := splitList "=" . | first }}
+  {{- if has $number $region.numbers }}
+    {{- fail (printf "member %s is in region.join and in this release: give the standbys a higher region.firstMember" $number) }}
+  {{- else if not $region.address }}
+    {{- fail "the members of region.join cannot reach these pods: set region.address" }}
+  {{- end }}
+{{- end }}
+{{- if $region.address }}
+  {{- if and .Values.kafka.enabled (not .Values.kafka.outside.address) }}
+    {{- fail "Kafka's clients could not follow a switch of the regions: set kafka.outside.address" }}
+  {{- end }}
+  {{- if contains "listen" (get (.Values.settings | default dict) "plaintext_logins") }}
+    {{- fail "settings.plaintext_logins would send passwords between the regions without TLS: remove it" }}
+  {{- end }}
 {{- end }}

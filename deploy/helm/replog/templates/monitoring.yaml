@@ -1,4 +1,5 @@
 {{- $name := include "replog.name" . -}}
+{{- $region := include "replog.region" . | fromJson -}}
 {{- $labels := merge (include "replog.label" . | fromYaml) (.Values.monitoring.labels | default dict) }}
 {{- if .Values.monitoring.podMonitor }}
 ---
@@ -17,7 +18,7 @@ spec:
       interval: 15s
       tlsConfig:
         # The members share one certificate.
-        serverName: {{ $name }}-1.{{ $name }}.{{ .Release.Namespace }}.svc
+        serverName: {{ $name }}-{{ first $region.numbers }}.{{ $name }}.{{ .Release.Namespace }}.svc
         ca:
           secret:
             name: {{ include "replog.tlsSecret" . | toYaml }}

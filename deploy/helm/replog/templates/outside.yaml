@@ -1,14 +1,15 @@
 {{- $name := include "replog.name" . -}}
-{{- $outside := .Values.kafka.outside }}
+{{- $region := include "replog.region" . | fromJson -}}
+{{- range $kind, $outside := dict "outside" .Values.kafka.outside "region" $region }}
 {{- if $outside.address }}
-{{- range $member := seq (int .Values.members) | splitList " " }}
+{{- range $member := $region.numbers }}
 {{- $port := replace "{member}" $member $outside.address | splitList ":" | last }}
 ---
-# Kafka's clients choose the member, so each member needs an address of its own.
+# Clients choose the member, so each member needs an address of its own.
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ $name }}-{{ $member }}-outside
+  name: {{ $name }}-{{ $member }}-{{ $kind }}
   labels:
     {{ include "replog.label" $ }}
   {{- with $outside.annotations }}
@@ -22,16 +23,17 @@ spec:
   {{- with $outside.sourceRanges }}
   loadBalancerSourceRanges: {{ toJson . }}
   {{- end }}
-  # Clients must reach a new leader before its next probe.
+  # Clients must reach a new leader before its next probe, and members a pod that waits to join.
   publishNotReadyAddresses: true
   selector:
     statefulset.kubernetes.io/pod-name: {{ $name }}-{{ $member }}
   ports:
-    - name: kafka
+    - name: {{ eq $kind "region" | ternary "replog" "kafka" }}
       port: {{ $port }}
-      targetPort: outside
+      targetPort: {{ eq $kind "region" | ternary "replog" "outside" }}
       {{- if eq $outside.type "NodePort" }}
       nodePort: {{ $port }}
       {{- end }}
+{{- end }}
 {{- end }}
 {{- end }}

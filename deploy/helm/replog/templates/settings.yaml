@@ -1,4 +1,5 @@
 {{- $name := include "replog.name" . -}}
+{{- $region := include "replog.region" . | fromJson -}}
 # The settings that all members share. `replogd --help` lists further ones.
 apiVersion: v1
 kind: ConfigMap
@@ -7,15 +8,19 @@ metadata:
   labels:
     {{ include "replog.label" . }}
 data:
-  {{- $numbers := seq (int .Values.members) | splitList " " }}
+  {{- $address := $region.address | default (printf "%s-{member}.%s:7400" $name $name) }}
   {{- $members := list }}
-  {{- range $numbers }}
-  {{- $members = append $members (printf "%s=%s-%s.%s:7400" . $name . $name) }}
+  {{- range $region.numbers }}
+  {{- $members = append $members (print . "=" (replace "{member}" . $address)) }}
   {{- end }}
-  {{- $settings := printf "[replogd]\ncluster = %s\n%s" (join ", " $members) (include "replog.settings" .) }}
+  {{- $settings := printf "[replogd]\ncluster = %s\n" (join ", " $members) }}
+  {{- with $region.join }}
+  {{- $settings = printf "%sjoin = %s\n" $settings (regexReplaceAll "[0-9]+=" (join ", " .) "") }}
+  {{- end }}
+  {{- $settings = print $settings (include "replog.settings" .) }}
   replogd.conf: | {{- nindent 4 $settings }}
   {{- if .Values.racks }}
-  {{- range $i, $member := $numbers }}
+  {{- range $i, $member := $region.numbers }}
   replogd-{{ $member }}.conf: | {{- nindent 4 $settings }}
     {{- if lt $i (len $.Values.racks) }}
     rack = {{ index $.Values.racks $i }}

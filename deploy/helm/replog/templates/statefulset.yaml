@@ -1,4 +1,5 @@
 {{- $name := include "replog.name" . -}}
+{{- $region := include "replog.region" . | fromJson -}}
 # The members. docs/operate/kubernetes.md creates their secret, and then the cluster.
 apiVersion: apps/v1
 kind: StatefulSet
@@ -11,7 +12,7 @@ spec:
   replicas: {{ .Values.members }}
   # Pod replog-N is member N.
   ordinals:
-    start: 1
+    start: {{ first $region.numbers }}
   # The first pod cannot become ready without a second one.
   podManagementPolicy: Parallel
   minReadySeconds: 10
@@ -53,11 +54,13 @@ spec:
             - --config=/etc/replog/settings/replogd{{ if .Values.racks }}-$(MEMBER){{ end }}.conf
             - --id=$(MEMBER)
             {{- $host := printf "%s-$(MEMBER).%s.$(NAMESPACE).svc" $name $name }}
-            - --advertise={{ $host }}:7400
+            - --advertise={{ $region.address | default (print $host ":7400") | replace "{member}" "$(MEMBER)" }}
             {{- with .Values.kafka.outside.address }}
             # Not in the shared settings, which an older pod reads when it restarts in a rollout.
             - --kafka-listen=[::]:9092,outside=[::]:9094
-            - --kafka-advertise={{ $host }}:9092,outside={{ replace "{member}" "$(MEMBER)" . }}
+            {{- /* After a switch, clients of port 9092 must reach the other Kubernetes cluster. */}}
+            {{- $outside := replace "{member}" "$(MEMBER)" . }}
+            - --kafka-advertise={{ empty $region.address | ternary (print $host ":9092") $outside }},outside={{ $outside }}
             {{- end }}
             {{- if .Values.rackFromNode }}
             - --rack=$(ZONE)

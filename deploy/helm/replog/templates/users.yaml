@@ -2,7 +2,7 @@
 {{- define "replog.usersPod" -}}
 {{- $name := include "replog.name" . }}
 {{- $members := list }}
-{{- range seq (int .Values.members) | splitList " " }}
+{{- range (include "replog.region" . | fromJson).numbers }}
   {{- $members = append $members (printf "%s-%s.%s.$(NAMESPACE).svc:7400" $name . $name) }}
 {{- end }}
 {{- $options := list (print "--endpoints=" (join "," $members)) "--timeout=60000"
@@ -74,6 +74,7 @@ spec:
           {{- end }}
 {{- end }}
 
+{{- if (include "replog.region" . | fromJson).setsUsers }}
 {{- $name := include "replog.name" . }}
 {{- $pod := include "replog.usersPod" . -}}
 # Sets the users and quotas, and deletes removed ones, also the last one. It is no hook, because
@@ -89,3 +90,4 @@ spec:
   # It fails until `init`.
   backoffLimit: 1000
   template: {{- $pod | nindent 4 }}
+{{- end }}
