@@ -117,6 +117,127 @@ tests:
               summary: Member 2 is more than a minute behind the leader.
               runbook: docs/operate/runbooks.md#a-member-lags
 
+  - name: a standby is away, as the leader or its own region sees it; it raises no other alert
+    interval: 1m
+    input_series:
+      - series: replog_peer_online{cluster="a",instance="a1",peer="4"}
+        values: 0x90
+      - series: replog_standby_lag_seconds{cluster="a",instance="a1",peer="4"}
+        values: 0+60x90
+      - series: replog_truncation_held_by{cluster="a",instance="a1",peer="4"}
+        values: 7x90
+      - series: replog_standby_lag_seconds{cluster="c",instance="c4",peer="4"}
+        values: 0+60x90
+      - series: replog_standby{cluster="c",instance="c4"}
+        values: 1x90
+      - series: replog_leader{cluster="c",instance="c4"}
+        values: 0x90
+      - series: replog_serving{cluster="c",instance="c4"}
+        values: 0x90
+      - series: replog_rights_doubtful{cluster="c",instance="c4"}
+        values: 1x90
+      - series: replog_rights_unconfirmed{cluster="c",instance="c4"}
+        values: 1x90
+      - series: replog_serving{cluster="c",instance="c5"}
+        values: 1x90
+      - series: replog_leader{cluster="c",instance="c5"}
+        values: 1x90
+    alert_rule_test:
+      - {alertname: ReplogStandbyAway, eval_time: 4m, exp_alerts: []}
+      - alertname: ReplogStandbyAway
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {cluster: a, peer: "4", severity: warning}
+            exp_annotations:
+              summary: Standby 4 has no contact with the leader.
+              runbook: docs/operate/runbooks.md#a-standby-is-away-or-lags
+          - exp_labels: {cluster: c, peer: "4", severity: warning}
+            exp_annotations:
+              summary: Standby 4 has no contact with the leader.
+              runbook: docs/operate/runbooks.md#a-standby-is-away-or-lags
+      - {alertname: ReplogStandbyLagging, eval_time: 80m, exp_alerts: []}
+      - {alertname: ReplogStandbysCutOff, eval_time: 80m, exp_alerts: []}
+      - {alertname: ReplogMemberAway, eval_time: 80m, exp_alerts: []}
+      - {alertname: ReplogMemberNotServing, eval_time: 80m, exp_alerts: []}
+      - {alertname: ReplogTruncationHeldByMember, eval_time: 80m, exp_alerts: []}
+      - {alertname: ReplogRightsDoubtful, eval_time: 80m, exp_alerts: []}
+      - {alertname: ReplogRightsUnconfirmed, eval_time: 80m, exp_alerts: []}
+
+  - name: a standby lags, as the leader or only itself sees it; an unknown lag counts
+    interval: 1m
+    input_series:
+      - series: replog_standby_lag_seconds{cluster="a",instance="a1",peer="4"}
+        values: 61x30
+      - series: replog_commit_seq{cluster="a",instance="a1"}
+        values: 100+100x30
+      - series: replog_peer_match_seq{cluster="a",instance="a1",peer="4"}
+        values: 0x30
+      - series: replog_peer_online{cluster="a",instance="a1",peer="4"}
+        values: 1x30
+      - series: replog_standby_lag_seconds{cluster="b",instance="b1",peer="4"}
+        values: 60x30
+      - series: replog_standby_lag_seconds{cluster="c",instance="c4",peer="4"}
+        values: Inf Inf Inf Inf Inf Inf
+    alert_rule_test:
+      - {alertname: ReplogStandbyLagging, eval_time: 4m, exp_alerts: []}
+      - alertname: ReplogStandbyLagging
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {cluster: a, peer: "4", severity: warning}
+            exp_annotations:
+              summary: Standby 4 may lack more than the last minute of records.
+              runbook: docs/operate/runbooks.md#a-standby-is-away-or-lags
+          - exp_labels: {cluster: c, peer: "4", severity: warning}
+            exp_annotations:
+              summary: Standby 4 may lack more than the last minute of records.
+              runbook: docs/operate/runbooks.md#a-standby-is-away-or-lags
+      - {alertname: ReplogMemberLagging, eval_time: 20m, exp_alerts: []}
+      - {alertname: ReplogStandbyAway, eval_time: 20m, exp_alerts: []}
+
+  - name: only standbys are seen, cut off or down; then with a voter, and after a switch
+    interval: 1m
+    input_series:
+      - series: up{cluster="a",instance="a4",job="replog"}
+        values: 1x30
+      - series: replog_standby{cluster="a",instance="a4"}
+        values: 1x30
+      - series: replog_leader{cluster="a",instance="a4"}
+        values: 0x30
+      - series: up{cluster="b",instance="b4",job="replog"}
+        values: 1 0x30
+      - series: replog_standby{cluster="b",instance="b4"}
+        values: 1 stale
+      - series: up{cluster="c",instance="c1",job="replog"}
+        values: 0x30
+      - series: up{cluster="c",instance="c4",job="replog"}
+        values: 1x30
+      - series: replog_standby{cluster="c",instance="c4"}
+        values: 1x30
+      - series: up{cluster="d",instance="d4",job="replog"}
+        values: 1x30
+      - series: replog_standby{cluster="d",instance="d4"}
+        values: 1 0x30
+    alert_rule_test:
+      - {alertname: ReplogStandbysCutOff, eval_time: 0m, exp_alerts: []}
+      - alertname: ReplogStandbysCutOff
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {cluster: a, severity: critical}
+            exp_annotations:
+              summary: "No standby reaches a leader: the voters or the link to them have failed."
+              runbook: docs/operate/runbooks.md#the-standbys-reach-no-leader
+      - alertname: ReplogNoLeader
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {cluster: c, severity: critical}
+            exp_annotations:
+              summary: No member reports a leader, so appends probably fail.
+              runbook: docs/operate/runbooks.md#there-is-no-leader
+          - exp_labels: {cluster: d, severity: critical}
+            exp_annotations:
+              summary: No member reports a leader, so appends probably fail.
+              runbook: docs/operate/runbooks.md#there-is-no-leader
+
   - name: the fourth restart; other jobs do not count
     interval: 1m
     input_series:

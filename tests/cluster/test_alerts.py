@@ -16,7 +16,7 @@ from certificates import Certificates
 from clocks import set_clock
 from damage import flip_a_record
 from documents import text_of
-from harness import SLOW, Failure, check, checkpoint_of, equal, needs, spawn, wait
+from harness import SLOW, Cluster, Failure, check, checkpoint_of, equal, needs, spawn, wait
 from jobs import Jobs
 from kafka_clusters import add_port, connect
 from kafka_groups import Group, assignment
@@ -26,6 +26,7 @@ from named_logs import SMALL_WAL, Logs
 from operations import stopped_store
 from prometheus import PENDING_S, Prometheus, alert_rules, instance
 from small_disks import SMALL, fill, small_disk
+from standbys import take_in
 from stock_grpc import tls_channel
 from test_logs_operations import damage_store
 from test_repair_status import LATE, SOON, add_rare_record, age_scrub
@@ -44,6 +45,10 @@ class Alerts:
         while not self.prometheus.now(f"ALERTS{{{selector}}}"):
             yield name
         self.confirmed.add(name)
+
+    def has_only(self, *names):
+        found = self.prometheus.now(f'ALERTS{{cluster="{self.cluster}"}}')
+        equal({alert["alertname"] for alert in found} - {*names}, set(), "further alerts")
 
 
 def repeating(action, waiting):
@@ -96,6 +101,23 @@ def park_a_job(t, c, alerts):
 def lose_the_majority(t, c, alerts):
     c.leader().kill()
     yield from alerts.fires("ReplogNoLeader")
+
+
+def lose_a_standby(t, c, alerts):
+    c[2].kill()
+    yield from alerts.fires("ReplogStandbyAway", peer=2)
+    alerts.has_only("ReplogStandbyAway", "ReplogScrapeFailing")
+
+
+def lose_the_voters(t, c, alerts):
+    """Prometheus sees only the standby. Without its store, its lag is unknown at once."""
+    c[1].kill()
+    yield from alerts.fires("ReplogStandbysCutOff")
+    alerts.has_only("ReplogStandbysCutOff", "ReplogStandbyLagging")
+    c[2].kill()
+    shutil.rmtree(os.path.join(c[2].dir, "store"))
+    c[2].start()
+    yield from alerts.fires("ReplogStandbyLagging", peer=2)
 
 
 def slow_down_a_disk(t, c, alerts):
@@ -276,7 +298,8 @@ SCENARIOS = {lose_a_member: 3, lose_the_majority: 2, slow_down_a_disk: 3, fill_a
              damage_the_log: 1, crash_repeatedly: 1, shorten_a_certificate: 1, stop_a_store: 1,
              stop_a_consumer_of_a_named_log: 1, park_a_job: 1, lose_the_archive: 1, delay_timers: 1,
              stall_a_kafka_group: 1, move_a_clock: 1, lose_records: 1, postpone_the_scrub: 1,
-             add_a_user_without_tls: 1, exceed_the_series_of_groups: 1}
+             add_a_user_without_tls: 1, exceed_the_series_of_groups: 1, lose_a_standby: 2,
+             lose_the_voters: 2}
 
 
 def new_cluster(t, keys, name, size):
@@ -341,12 +364,20 @@ def test_each_alert_fires_and_the_dashboard_has_data(t):
     keys = Certificates(t).for_cluster()
     sizes = {"healthy": 3, **{s.__name__: size for s, size in SCENARIOS.items()}}
     clusters = {name: new_cluster(t, keys, name, size) for name, size in sizes.items()}
-    prometheus = Prometheus(t, keys, clusters)
+    standbys = {name: clusters[name][2] for name in ("lose_a_standby", "lose_the_voters")}
+    far_region = Cluster(t, [standbys["lose_the_voters"]])
+    prometheus = Prometheus(t, keys, clusters | {"lose_the_voters": far_region})
+    for name, node in standbys.items():
+        clusters[name].nodes.remove(node)
+        clusters[name].set_members()
+        node.members = f"{node.id}={node.address}"
     for c in clusters.values():
         c.start()
     for c in clusters.values():
         c.ready()
-    wait(lambda: len(prometheus.now("replog_serving == 1")) == len(t.nodes)
+    for name, node in standbys.items():
+        take_in(clusters[name], [node])
+    wait(lambda: len(prometheus.now("replog_serving == 1")) == len(t.nodes) - 1
          and not prometheus.now("ALERTS"), 15, "all members are scraped, and no alert is pending")
     healthy_since = time.time()
     time.sleep(PENDING_S + 1)

@@ -3,9 +3,11 @@
 groups:
   - name: replog
     rules:
+      # A Prometheus that sees only standbys has ReplogStandbysCutOff instead.
       - alert: ReplogNoLeader
         expr: |
-          count by (cluster) (up{job="replog"})
+          count by (cluster) (up{job="replog"}
+            unless on (cluster, instance) last_over_time(replog_standby[24h]) == 1)
           unless count by (cluster) (replog_serving == 1)
         for: 1m
         labels: {severity: critical}
@@ -22,7 +24,9 @@ groups:
           runbook: docs/operate/runbooks.md#prometheus-cannot-reach-a-member
 
       - alert: ReplogMemberAway
-        expr: max by (cluster, peer) (replog_peer_online) == 0
+        expr: |
+          max by (cluster, peer) (replog_peer_online) == 0
+          unless on (cluster, peer) replog_standby_lag_seconds
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -30,7 +34,9 @@ groups:
           runbook: docs/operate/runbooks.md#one-machine-is-down
 
       - alert: ReplogMemberNotServing
-        expr: replog_serving == 0 and on (cluster) replog_serving == 1
+        expr: |
+          replog_serving == 0 and on (cluster) replog_serving == 1
+          unless on (cluster, instance) replog_standby == 1
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -41,11 +47,47 @@ groups:
         expr: |
           max by (cluster, peer) (replog_peer_match_seq and replog_peer_online == 1)
           < on (cluster) group_left () max by (cluster) (replog_commit_seq offset 1m)
+          unless on (cluster, peer) replog_standby_lag_seconds
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "Member {{ $labels.peer }} is more than a minute behind the leader."
           runbook: docs/operate/runbooks.md#a-member-lags
+
+      # The leader and the standby itself each notice this and the lag, so one region is enough.
+      - alert: ReplogStandbyAway
+        expr: |
+          max by (cluster, peer) (replog_peer_online == 0 and replog_standby_lag_seconds)
+          or count by (cluster, peer) (replog_standby_lag_seconds
+            and on (cluster, instance) replog_leader == 0 and on (cluster) replog_serving == 1)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Standby {{ $labels.peer }} has no contact with the leader."
+          runbook: docs/operate/runbooks.md#a-standby-is-away-or-lags
+
+      # The limit is STANDBY_LAG_MS of server/status/health.c.
+      - alert: ReplogStandbyLagging
+        expr: |
+          max by (cluster, peer) (replog_standby_lag_seconds) > 60
+          unless on (cluster, peer) ALERTS{alertname="ReplogStandbyAway"}
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Standby {{ $labels.peer }} may lack more than the last minute of records."
+          runbook: docs/operate/runbooks.md#a-standby-is-away-or-lags
+
+      # Critical, because the Prometheus of the voters may be lost with them.
+      - alert: ReplogStandbysCutOff
+        expr: |
+          count by (cluster) (replog_standby == 1)
+          unless on (cluster) replog_leader > 0
+          unless on (cluster) ALERTS{alertname="ReplogNoLeader"}
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "No standby reaches a leader: the voters or the link to them have failed."
+          runbook: docs/operate/runbooks.md#the-standbys-reach-no-leader
 
       - alert: ReplogStoreLagging
         expr: replog_store_lag_seconds > 2
@@ -120,6 +162,7 @@ groups:
         expr: |
           min by (cluster, peer) (replog_truncation_held_by{peer!=""})
           == min by (cluster, peer) (replog_truncation_held_by offset 5m)
+          unless on (cluster, peer) replog_standby_lag_seconds
         for: 1h
         labels: {severity: warning}
         annotations:
@@ -353,7 +396,9 @@ groups:
           runbook: docs/operate/runbooks.md#the-scrub-is-overdue
 
       - alert: ReplogRightsDoubtful
-        expr: replog_rights_doubtful == 1 and on (cluster) replog_serving == 1
+        expr: |
+          replog_rights_doubtful == 1 and on (cluster) replog_serving == 1
+          unless on (cluster, instance) replog_standby == 1
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -361,7 +406,9 @@ groups:
           runbook: docs/operate/runbooks.md#users-and-acls-do-not-count
 
       - alert: ReplogRightsUnconfirmed
-        expr: max by (cluster) (replog_rights_unconfirmed) > 0
+        expr: |
+          max by (cluster) (replog_rights_unconfirmed
+            unless on (cluster, instance) replog_standby == 1) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
