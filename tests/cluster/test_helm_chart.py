@@ -408,7 +408,7 @@ def test_helm_pods_become_standbys_switch_and_are_promoted(t):
 
     def add_standbys(numbers, at):
         for n in numbers:
-            wait(lambda n=n: n in [m["id"] for m in replog(at, "member", "list").json[0]["waiting"]],
+            wait(lambda n=n: any(m["id"] == n for m in replog(at, "status").json[0]["waiting"]),
                  20, f"pod {n} waits")
             replog(at, "member", "add", n, "--standby", "--wait").ok()
             await_ready(n)
