@@ -7,7 +7,7 @@ import pytest
 
 import clients
 from comparison import (accepted, admin, broker, groups, layouts, logins, matrix, quotas, records,
-                        rights, schemas, transactions)
+                        rights, schemas, shares, transactions)
 from comparison.pair import Pair
 from harness import check, equal
 from kafka_clusters import LOGINS, bootstrap, kafka_cluster
@@ -18,7 +18,8 @@ SEQUENCES = {records.Records: 12, records.Batches: 20, records.Producers: 6, adm
              groups.Silent: 1, groups.Consumers: 12, groups.Moves: 4, groups.Mixed: 4,
              groups.Patterns: 1, transactions.Transactions: 16, transactions.Timeouts: 1,
              transactions.OfClassic: 4, transactions.OfConsumers: 4, transactions.Overtaken: 1,
-             transactions.Inspected: 3, rights.Acls: 8, rights.Users: 8, quotas.Quotas: 3}
+             transactions.Inspected: 3, rights.Acls: 8, rights.Users: 8, quotas.Quotas: 3,
+             shares.Shares: 3}
 
 
 def expect_none(differences):

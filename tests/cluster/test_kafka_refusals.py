@@ -46,10 +46,12 @@ def test_old_versions_and_other_apis(t):
     equal([k.handshake(name) for name in ("PLAIN", "GSSAPI")], [(wire.NO_MECHANISM, [])] * 2,
           "SASL without TLS")
     error, offered = k.send(wire.API_VERSIONS, 0).receive("h[hhh]")
-    equal((error, {lowest for _, lowest, _ in offered}), (0, {0}), "the versions")
-    others = [27, 76]  # of brokers; share groups
+    equal((error, {key: lowest for key, lowest, _ in offered if lowest}),
+          (0, dict.fromkeys(range(76, 80), 1)), "the versions")
+    others = [27, 88]  # of brokers; groups of Streams
     equal([key for key, _, _ in offered if key in others], [], "the offered APIs")
-    for key, version in [(key, 0) for key in others] + [(wire.PRODUCE, 99), (wire.FETCH, -1)]:
+    for key, version in [(key, 0) for key in others] + [(wire.PRODUCE, 99), (wire.FETCH, -1),
+                                                         (78, 0)]:
         equal(connect(c).send(key, version).rest(), b"", f"the reply to API {key}")
     equal(k.offset("a"), (0, 0), "the end")
 

@@ -30,7 +30,7 @@ add_executable(replog-sim sim_main.c sim_faults.c sim_depose.c sim_operator.c si
                sim_archive_requests.c sim_logs_produce.c sim_logs_parts.c sim_extras.c
                sim_timers.c sim_kafka.c sim_kafka_produce.c sim_kafka_settings.c sim_kafka_users.c
                sim_kafka_groups.c sim_kafka_consumers.c sim_kafka_session.c sim_kafka_epochs.c
-               sim_kafka_txns.c sim_kafka_outcomes.c sim_quotas.c)
+               sim_kafka_txns.c sim_kafka_outcomes.c sim_kafka_shares.c sim_quotas.c)
 target_link_options(replog-sim PRIVATE -Wl,--wrap=usage_open,--wrap=usage_add) # sim_quotas.h
 target_link_libraries(replog-sim PRIVATE sim_oracle sim_world replog_client replog_options)
 

@@ -88,6 +88,7 @@ struct sim {
     bool has_txns;             /* that client also uses transactions */
     bool has_users;            /* and passwords and ACLs */
     bool has_quotas;           /* and sets quotas, which bind all clients */
+    bool has_shares;           /* and has a share group */
     bool has_store_rot;        /* runs and tables are damaged, also on all members at once */
     bool has_erasure;          /* rounds of erasure are frequent, and the operator requests some */
     struct sim_rot_state *rot; /* sim_store_rot.h; may be NULL */

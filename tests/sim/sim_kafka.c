@@ -309,6 +309,7 @@ void sim_kafka_main(void *arg) {
     } else {
         start_others(c);
     }
+    if (c->sim->has_shares) sim_kafka_start_sharers(c);
     if (c->sim->has_users) sim_kafka_start_users(c);
     if (c->sim->has_compaction) sim_tenant_start(c, create_compacted, 300000);
     if (c->sim->has_quotas) sim_quotas_start(c);
@@ -327,6 +328,7 @@ void sim_kafka_main(void *arg) {
         verify_progress(&t);
         sim_kafka_verify_session(&t);
         sim_kafka_verify_group(&t);
+        if (c->sim->has_shares) sim_kafka_verify_shares(&t);
     }
     sim_caller_free(&t.caller);
     c->finished = true;

@@ -63,6 +63,11 @@ void sim_kafka_beat_mixed(struct sim_tenant *t);
 /* Checks that a new member gets an assignment, and can commit. */
 void sim_kafka_verify_group(struct sim_tenant *t);
 
+/* Starts the consumers of a share group (sim_kafka_shares.c). */
+void sim_kafka_start_sharers(struct sim_client *c);
+/* Checks that they finish every record. */
+void sim_kafka_verify_shares(struct sim_tenant *t);
+
 enum { SIM_TXN_IDS = 3 };
 /* Runs one transactional producer, until it is fenced or stops (sim_kafka_txns.c). */
 void sim_kafka_transact(struct sim_tenant *t);

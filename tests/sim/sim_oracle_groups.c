@@ -157,6 +157,8 @@ static void note_record(struct oracle *o, struct oracle_log *log, const struct p
     log->content += k->content;
     if (is_of_txn) {
         oracle_txn_id(o, part, key, value);
+    } else if (group_record_is_shared(key)) {
+        /* sim_kafka_shares.c checks these by what its consumers get. */
     } else if (has_type) {
         /* As in Kafka, a group of KIP-848 that replaces an empty one counts its epochs from 1. */
         struct group_key *classic = find_key(o->groups, key_hash(r.name, (struct slice){0}));

@@ -107,6 +107,7 @@ static void choose_features(struct sim *sim, const bool has[SIM_N_FEATURES]) {
     sim->has_store_rot = has[SIM_STORE_ROT];
     sim->has_erasure = has[SIM_ERASURE];
     sim->has_quotas = has[SIM_QUOTAS];
+    sim->has_shares = has[SIM_SHARES];
 }
 
 /* Gives few open jobs to most runs with shared consumers. */

@@ -19,7 +19,10 @@ PROPERTIES = [
     "num.network.threads=1", "num.io.threads=1", "group.coordinator.threads=1",
     "controller.quorum.append.linger.ms=0", "group.coordinator.append.linger.ms=0",
     "group.initial.rebalance.delay.ms=0", "group.consumer.assignment.interval.ms=0",
-    "group.consumer.assignor.offload.enable=false",
+    "group.consumer.assignor.offload.enable=false", "group.share.assignor.offload.enable=false",
+    "group.share.assignment.interval.ms=0", "share.coordinator.append.linger.ms=0",
+    "share.coordinator.state.topic.replication.factor=1", "share.coordinator.state.topic.min.isr=1",
+    "share.coordinator.state.topic.num.partitions=1",
     # Neither retention, nor compaction, nor a stall of the machine changes a partition.
     f"log.initial.task.delay.ms={DAY_MS}", f"log.cleaner.backoff.ms={DAY_MS}",
     f"broker.session.timeout.ms={DAY_MS}",

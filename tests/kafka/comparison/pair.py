@@ -16,7 +16,7 @@ from kafka_wire import TOPIC, Connection
 
 IDS = {"topic_id", "member_id", "leader", "session_id"}
 EPOCHS = {"leader_epoch", "current_leader_epoch", "committed_leader_epoch"}
-INTERNAL = OFFSETS_TOPIC, _ = "__consumer_offsets", "__transaction_state"
+INTERNAL = OFFSETS_TOPIC, *_ = "__consumer_offsets", "__transaction_state", "__share_group_state"
 TIMEOUT_MS = 30_000
 UNKNOWN_ID = bytes(range(16))
 CHANGE_RIGHTS = {"CreateAcls", "DeleteAcls", "AlterUserScramCredentials"}
