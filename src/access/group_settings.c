@@ -32,6 +32,12 @@ struct slice group_setting_group(const struct right *entry) {
     return (struct slice){name, strnlen((const char *)name, entry->key.size_bytes - 1)};
 }
 
+bool group_settings_are_unconfirmed(const struct rights *t, struct slice group) {
+    for (struct right_range r = range_of(t, group); r.first < r.end; r.first++)
+        if (right_is_unconfirmed(t, t->items[r.first])) return true;
+    return false;
+}
+
 struct share_settings group_settings_of(const struct rights *t, struct slice group) {
     struct share_settings s = share_settings_usual();
     s.version = 1 + (t ? t->seq : 0);

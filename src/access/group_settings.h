@@ -14,6 +14,8 @@ struct slice group_setting_find(const struct rights *t, struct slice group,
                                 const struct share_setting *row);
 /* Returns the group of an entry; null if it is no setting. */
 struct slice group_setting_group(const struct right *entry);
+/* Returns true if right_is_unconfirmed for one of them. */
+bool group_settings_are_unconfirmed(const struct rights *t, struct slice group);
 struct share_settings group_settings_of(const struct rights *t, struct slice group);
 
 #endif

@@ -8,11 +8,13 @@ from kafka_codecs import LZ4
 from kafka_messages import call
 from kafka_shares import (ACCEPT, GROUP_RESOURCE, INVALID_RECORD_STATE, INVALID_SESSION_EPOCH,
                           REJECT, RELEASE, RENEW, SESSION_NOT_FOUND, Sharer, configure,
-                          share_offsets, try_configure)
+                          share_offsets, topic_id, try_configure)
 from kafka_transactions import Producer
 from kafka_wire import NOT_LEADER, PAST, Connection, Record
+from user_sites import CLUSTER_DENIED, Site
 
 INVALID_CONFIG, INVALID_REQUEST, NON_EMPTY_GROUP, GROUP_ID_NOT_FOUND = 40, 42, 68, 69
+TOPIC_DENIED, GROUP_DENIED = 29, 30
 
 
 def write(k, first, count, topic="jobs", keys=1, partition=0, **fields):
@@ -171,6 +173,18 @@ def test_dead_letters_wait_for_their_topic(t):
     becomes(lambda: share_offsets(k, "g"), {("jobs", 0): (3, 0)}, 10, "the start and the lag")
 
 
+def test_a_letter_that_its_topic_would_refuse_blocks_nothing(t):
+    c = kafka_cluster(t)
+    k = connect(c).create("jobs").create("dead", cleanup_policy="compact", max_message_bytes=2000)
+    configure(k, "g", {"errors.deadletterqueue.topic.name": "dead",
+                       "errors.deadletterqueue.copy.record.enable": "true"})
+    k.write("jobs", [Record(None, bytes(5000)), Record(None, b"small")])
+    a = Sharer(k, "g", "jobs")
+    a.settle(a.take(), REJECT)
+    becomes(lambda: [(r.key, r.value) for r in k.read("dead")],
+            [(b"jobs@0", b""), (b"jobs@1", b"small")], 20, "the letters")
+
+
 def test_a_failover_keeps_acceptances_counts_and_members(t):
     c, _, a, _ = begin(t, 4, size=3)
     a.beat()
@@ -232,3 +246,29 @@ def test_any_member_changes_and_describes_settings(t):
         check(error == INVALID_CONFIG and name in text, f"{name}={value}: {error}, {text}")
     equal(try_configure(other, "g", {"share.auto.offset.reset": None}), (0, None), "a default")
     equal(own(one), {"replog.share.backoff.ms": "1s,5000"}, "the settings")
+
+
+def test_consumers_and_dead_letters_need_their_rights(t):
+    def errors(group, topic):
+        sharer = Sharer(k, group, "jobs")
+        sharer.topic, sharer.topic_id = topic, ids[topic]
+        reply = sharer.begin_fetch()()
+        return (sharer.beat().error_code,
+                reply.error_code or reply.responses[0].partitions[0].error_code)
+
+    site = Site(t, 1, ["--plaintext-logins", "kafka_listen"], None).start("jobs", "dead", "secret")
+    site.add("ann", "--operation read --topic jobs --group g")
+    site.add("root", "--operation describe --topic secret")
+    k = site.kafka(site.c[1], "ann")
+    ids = {"jobs": topic_id(k, "jobs"), "secret": topic_id(site.kafka(site.c[1], "root"), "secret")}
+    equal([errors("g", "jobs"), errors("g", "secret"), errors("other", "jobs")],
+          [(0, 0), (TOPIC_DENIED,) * 2, (GROUP_DENIED,) * 2], "the errors")
+    letters = {"errors.deadletterqueue.topic.name": "dead"}
+    copies = {"errors.deadletterqueue.copy.record.enable": "true"}
+    for settings, error, right in ((letters, GROUP_DENIED, "alter-configs --group g"),
+                                   (letters, TOPIC_DENIED, "write --topic dead"),
+                                   (copies, CLUSTER_DENIED, "alter-configs --cluster")):
+        equal(try_configure(k, "g", settings)[0], error, f"the error without {right}")
+        site.acl(f"add ann --operation {right}").ok()
+        becomes(lambda s=settings, e=error: try_configure(k, "g", s)[0] == e, False, 10, right)
+    equal(try_configure(k, "g", letters | copies)[0], 0, "the error with all rights")

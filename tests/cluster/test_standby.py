@@ -128,6 +128,30 @@ def test_a_promotion_keeps_the_records_and_old_members_return_as_standbys(t):
     c.cli("verify").ok()
 
 
+def test_a_copy_of_an_old_member_has_the_records_that_a_promotion_has_lost(t):
+    c = t.cluster(1)
+    far, = add_standbys(c, 1)
+    c.cli("log", "create", "orders").ok()
+    c.wait_equal()
+    far.kill()
+    c.cli("--log", "orders", "append", "lost", "value").ok()
+    lose([c[1]])
+    far.start()
+    wait(lambda: c.status(at=far), 10, "the standby")
+    equal(standby(c, "status").ok().json[0]["loss_ms"], None, "the loss without a leader")
+    standby(c, "promote", "--yes").ok()
+    c[1].start()
+    wait(lambda: "superseded" in c[1].log(), 20, "the old member stops serving")
+    equal(c[1].stop(), 0, "the exit status")
+    saved = t.node(1, "copy")
+    t.run("cp", "-aL", c[1].dir, saved.dir).ok()
+    t.run(t.replog, "recover", saved.dir, "--rehearsal").ok()
+    alone = Cluster(t, [saved])
+    saved.start()
+    equal([r["key"] for r in alone.read("--log", "orders")], ["lost"], "the saved records")
+    c.append("key", "value", at=far)
+
+
 def test_a_promotion_needs_a_majority_and_names_who_is_left_out(t):
     c = t.cluster(1)
     far = add_standbys(c)

@@ -142,9 +142,9 @@ static int status(const struct cli *cli, const struct status_reply *s) {
         printf("A loss of the voters would cost the records of up to the last %s.\n",
                lag_text(loss).text);
     else
-        printf("A promotion may not be possible now: %s.\n",
-               has_majority ? "no standby is known to have a complete store"
-                            : "no majority of the standbys answers");
+        puts(has_majority
+                 ? "The cost of a loss is unknown: see 'replog standby promote --dry-run'."
+                 : "A promotion may not be possible now: no majority of the standbys answers.");
     return CLI_DONE;
 }
 

@@ -25,6 +25,7 @@ struct promotion {
     uint64_t asked_id;
     const char *address;            /* of that member */
     Replog__V1__PromoteReply *plan; /* its last reply */
+    uint64_t announced_seq;         /* of the plan that the operator has seen */
 };
 
 static void forget_plan(struct promotion *p) {
@@ -52,6 +53,9 @@ static replog_status call(struct promotion *p, uint64_t cluster_id, replog_error
         p->plan = (Replog__V1__PromoteReply *)(void *)reply;
         if (p->plan->is_done || p->plan->old_cluster_runs || p->plan->founder == p->asked_id)
             return REPLOG_OK;
+        if (p->plan->last_seq < p->announced_seq)
+            return error_set(err, REPLOG_FAILED_PRECONDITION,
+                             "the plan has changed, and would now lose more records");
         choose_member(p, p->plan->founder);
     }
     return error_set(err, REPLOG_FAILED_PRECONDITION,
@@ -129,6 +133,7 @@ static int confirm(void) {
 /* The founder ends the call by its restart. */
 static int found(struct promotion *p, uint64_t end_ms) {
     const uint64_t old_id = p->plan->cluster_id;
+    p->announced_seq = p->plan->last_seq;
     for (replog_error err;; thread_sleep_ms(RETRY_MS)) {
         replog_status status = call(p, old_id, &err);
         if (!status && p->plan->is_done) return CLI_DONE;

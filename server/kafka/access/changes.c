@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "access/group_settings.h"
 #include "kafka/text.h"
 #include "server/kafka/connections/request.h"
 #include "server/kafka/connections/rights.h"
@@ -119,6 +120,12 @@ void access_describe_entry(const struct right *entry, struct buffer *text) {
     struct acl acl;
     struct credential c;
     if (acl_decode(entry->key, &acl)) acl_print(&acl, text);
+    const struct slice group = group_setting_group(entry);
+    if (group.data && entry->key.size_bytes > group.size_bytes + 2)
+        buffer_printf(text, "group %s %.*s=%.*s", (const char *)group.data,
+                      (int)(entry->key.size_bytes - group.size_bytes - 2),
+                      (const char *)group.data + group.size_bytes + 1, (int)entry->value.size_bytes,
+                      (const char *)entry->value.data);
     if (entry->key.data[0] != RIGHT_CREDENTIAL || entry->key.size_bytes < 4) return;
     const struct slice user = user_of_key(entry->key);
     buffer_printf(text, "user %.*s", (int)user.size_bytes, (const char *)user.data);

@@ -7,8 +7,15 @@
 #include "server/kafka/groups/coordinator.h"
 #include "server/kafka/topics/partitions.h"
 
-/* The leader writes dead letters with no rights of its own, so it relies on this caller's. */
-static bool check_letters(struct request *r, struct plan *plan, const char *topic) {
+/* The leader writes dead letters with no rights of its own, so it relies on this caller's. A copy
+ * may come from any topic that the group will ever read. */
+static bool check_letters(struct request *r, struct plan *plan, const struct share_settings *s) {
+    const char *topic = s->consumer.policy.dead_letter;
+    if (s->copies_letters && !rights_over_cluster(r, ACL_ALTER_CONFIGS))
+        return plan_refuse(
+            r, plan, KAFKA_CLUSTER_AUTHORIZATION_FAILED,
+            "copies of records need the role admin, or an ACL for ALTER_CONFIGS on the cluster");
+    if (!topic[0]) return true;
     const struct topic_log *first = topics_find(r->topics, slice_of_text(topic));
     for (size_t i = 0; i < (first ? topics_count_partitions(first) : 1); i++)
         if (!partitions_permit(r, topics_log_name(slice_of_text(topic), i).text, ACL_WRITE))
@@ -43,8 +50,7 @@ static bool edit(struct request *r, struct plan *plan, const struct kafka_altera
     }
     for (size_t i = 0; i < SHARE_SETTINGS; i++)
         if (values[i].data) (void)share_settings_set(&s, &share_setting_rows[i], values[i], NULL);
-    const char *topic = s.consumer.policy.dead_letter;
-    return !has_letters || !topic[0] || check_letters(r, plan, topic);
+    return !has_letters || check_letters(r, plan, &s);
 }
 
 static void add_change(struct access_work *w, struct slice group, const struct share_setting *row,

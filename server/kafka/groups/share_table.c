@@ -85,8 +85,9 @@ void share_table_note(struct share_table *t, struct share_pair *pair) {
     if (job_window_count(&q->window, SET_PARKED) && t->has_letters) *t->has_letters = true;
     if (!pair->is_busy && q->window.table.jobs) TAILQ_INSERT_TAIL(&t->busy, pair, of_busy);
     pair->is_busy = q->window.table.jobs != NULL;
+    pair->is_wanted |= q->has_changed && share_queue_has_ready(q);
     if (q->has_changed) save(t, pair);
-    if (pair->reader || !(pair->is_wanted || share_queue_has_ready(q))) return;
+    if (pair->reader || !pair->is_wanted) return;
     pair->is_wanted = false;
     wake_all(pair->group);
 }
@@ -97,7 +98,7 @@ static struct share_pair *add_pair(struct share_table *t, struct share_group *g,
     CHECK_MEMORY(pair);
     pair->group = g;
     pair->log_id = log_id;
-    pair->queue.window = (struct job_window){.all_jobs = &t->n_jobs, .has_no_changes = true};
+    pair->queue.window = (struct job_window){.all_jobs = &t->n_jobs, .is_share = true};
     memcpy(pair->log, log.data, log.size_bytes);
     GROW(g->pairs);
     sorted_insert(g->pairs.items, &g->pairs.n, pair_index(g, log_id), pair);
@@ -311,10 +312,13 @@ static void free_groups(void *table) {
     free(t->groups.items);
 }
 
-/* Stores new leases, for the figures of operators. Frees the memory of a queue without jobs. */
+/* Stores new leases, for the figures of operators. Frees the memory that the jobs do not need. */
 static void tidy(struct share_table *t, struct share_pair *pair) {
     struct job_table *jobs = &pair->queue.window.table;
-    if (pair->queue.has_leased) save(t, pair);
+    if (pair->queue.has_leased)
+        save(t, pair);
+    else
+        job_table_shrink(jobs);
     if (jobs->n_used > jobs->n_removed) return;
     job_table_free(jobs);
     TAILQ_REMOVE(&t->busy, pair, of_busy);
@@ -331,6 +335,7 @@ static bool tick(void *table, uint64_t now_ms) {
         if (pair->queue.window.table.due_ms <= now_ms) {
             share_queue_expire(&share_table_pair(pair->group, pair->log_id)->queue,
                                share_time(now_ms));
+            pair->is_wanted |= share_queue_has_ready(&pair->queue);
             share_table_note(t, pair);
         }
         if (is_second) tidy(t, pair);

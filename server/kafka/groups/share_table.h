@@ -22,10 +22,11 @@ struct share_pair {
     uint64_t settings_version; /* of the queue's policy */
     /* The journal's committed_bytes from which its first, and its last record is committed. */
     uint64_t placed_bytes, saved_bytes;
-    uint64_t reader;   /* the request that reads for it now; 0: none */
-    uint64_t retry_ms; /* no dead letter is written before this time */
-    bool is_wanted;    /* a request waits for the end of that read, or for room */
-    bool is_busy;      /* it has memory for jobs */
+    uint64_t reader;     /* the request that reads for it now; 0: none */
+    uint64_t retry_ms;   /* no dead letter is written before this time */
+    unsigned n_refusals; /* of its next dead letter */
+    bool is_wanted;      /* requests have to look again after that read, or the next change */
+    bool is_busy;        /* it has memory for jobs */
     TAILQ_ENTRY(share_pair) of_busy;
     char log[];
 };

@@ -199,7 +199,7 @@ enum step deliveries_advance(struct request *r, struct share_table *t, struct sh
     x->phase = SHARING_LOOKS;
     if (r->c->has_ended || !quotas_fetch_bytes(r)) return STEP_DONE;
     /* Only a pass under one hold of the lock proves that no wake was missed. */
-    for (bool is_whole = false; !is_whole; x->n_looked = x->has_left = false) {
+    for (bool is_whole = false; !is_whole;) {
         for (step_fn *next; x->n_looked < x->n_places; x->n_looked++) {
             if (!(next = look(r, t, g))) continue;
             x->has_left = true;
@@ -207,6 +207,8 @@ enum step deliveries_advance(struct request *r, struct share_table *t, struct sh
         }
         if (x->taker.n_taken || r->c->now_ms >= end_ms(r)) return STEP_DONE;
         is_whole = !x->has_left;
+        x->has_left = false;
+        x->n_looked = 0;
     }
     r->c->work_bytes += 64 * x->n_places;
     return wait_for_records(r, g);

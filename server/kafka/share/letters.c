@@ -1,5 +1,8 @@
 /* A round takes a read index for the settings and the topics, chooses a queue, and appends one
- * block. The headers are those of KIP-1191. */
+ * block. The headers are those of KIP-1191.
+ *
+ * A copy may be unreadable, or too large for its topic. After such a refusal the next letter goes
+ * alone, and after another one without its copy, so that it does not block the queue. */
 #include "server/kafka/share/letters.h"
 
 #include <inttypes.h>
@@ -30,6 +33,7 @@ struct share_letters {
     struct share_settings settings;
     struct share_letter letters[MOST_LETTERS];
     size_t n, n_written;
+    bool needs_keys; /* the topic is compacted */
     struct block_builder block;
 };
 
@@ -47,7 +51,10 @@ static void choose(void *user, struct tables *all) {
         l->settings = group_settings_of(l->rights, g->name);
         share_group_configure(g, &l->settings);
         share_table_note(&all->shares, share_table_pair(g, pair->log_id));
-        if (!(l->n = share_queue_list_parked(&pair->queue, l->letters, MOST_LETTERS))) continue;
+        l->n =
+            share_queue_list_parked(&pair->queue, l->letters, pair->n_refusals ? 1 : MOST_LETTERS);
+        if (!l->n) continue;
+        l->settings.copies_letters &= pair->n_refusals < 2;
         (void)snprintf(l->group, sizeof l->group, "%.*s", (int)g->name.size_bytes,
                        (const char *)g->name.data);
         (void)snprintf(l->log.text, sizeof l->log.text, "%s", pair->log);
@@ -66,6 +73,9 @@ static void conclude(void *user, struct tables *all) {
     struct share_pair *pair = g ? share_table_pair(g, l->log_id) : NULL;
     if (!pair) return;
     if (l->error.status) pair->retry_ms = clock_mono_ms() + RETRY_MS;
+    if (!l->error.status) pair->n_refusals = 0;
+    pair->n_refusals +=
+        l->error.status == REPLOG_INVALID_ARGUMENT || l->error.status == REPLOG_DATA_LOSS;
     for (size_t i = 0; i < l->n_written && !l->error.status; i++)
         share_queue_end_parked(&pair->queue, l->letters[i].offset);
     share_table_note(&all->shares, pair);
@@ -110,11 +120,16 @@ static replog_status add_letter(struct share_letters *l, const replog_record *re
         .flags = (record ? extras.flags & (EXTRA_EMPTY_KEY | EXTRA_NULL_VALUE) : EXTRA_NULL_VALUE) |
                  EXTRA_HEADERS,
         .headers = {headers.data, headers.size_bytes}};
-    replog_status status =
-        headers.failed
-            ? error_no_memory(&l->error, "a dead letter")
-            : block_add_with(&l->block, r->op, (struct slice){r->key, r->key_bytes},
-                             (struct slice){r->value, r->value_bytes}, &extras, &l->error);
+    char own_key[REPLOG_MAX_NAME_BYTES + 24];
+    (void)snprintf(own_key, sizeof own_key, "%s@%" PRIu64, l->log.text, letter->offset);
+    const bool has_own_key = l->needs_keys && !r->key_bytes;
+    const struct slice key =
+        has_own_key ? slice_of_text(own_key) : (struct slice){r->key, r->key_bytes};
+    if (has_own_key) extras.flags = EXTRA_HEADERS;
+    replog_status status = headers.failed ? error_no_memory(&l->error, "a dead letter")
+                                          : block_add_with(&l->block, r->op, key,
+                                                           (struct slice){r->value, r->value_bytes},
+                                                           &extras, &l->error);
     buffer_free(&headers);
     return status;
 }
@@ -170,7 +185,12 @@ static struct blob *build(struct share_letters *l, struct core_append *append) {
     (void)topics_split_name(l->log.text, &topic, &partition);
     l->n_written = slice_is(topic, name) ? l->n : 0;
     if (!first) (void)error_set(&l->error, REPLOG_NOT_FOUND, "create the topic %s", name);
-    if (!first || l->n_written) return NULL;
+    if (first && l->settings.copies_letters && access_has_tls(l->chore.port->s) &&
+        group_settings_are_unconfirmed(l->rights, slice_of_text(l->group)))
+        (void)error_set(&l->error, REPLOG_FAILED_PRECONDITION,
+                        "the group's settings were made without TLS: see 'replog acl confirm'");
+    if (!first || l->error.status || l->n_written) return NULL;
+    l->needs_keys = topic_has_kept(first->topic);
     memcpy(source.log.name, l->log.text, sizeof l->log.text);
     block_begin(&l->block);
     l->block.may_be_large = true;

@@ -8,11 +8,23 @@
 #include "server/kafka/share/handlers.h"
 #include "server/kafka/topics/partitions.h"
 
+/* Returns false, and closes the connection, if a request would hold the lock for too long. */
+static bool count_work(struct request *r, size_t *sum, size_t n) {
+    enum { MOST = 4 << 20 };
+    r->arena.failed |= (*sum += n) > MOST;
+    return !r->arena.failed;
+}
+
 static const struct topic_log *find_topic(const struct request *r, struct slice name) {
     return topics_is_name(name) ? topics_find(r->topics, name) : NULL;
 }
 
 /* ---- DescribeShareGroupOffsets. It copies the queues, and then takes the ends of their logs. */
+
+struct describing {
+    struct buffer partitions; /* must be the first field */
+    size_t work;
+};
 
 static void refuse_description(struct request *r, enum kafka_error error) {
     const struct kafka_describe_share_group_offsets_request *in = r->in;
@@ -28,7 +40,9 @@ static void refuse_description(struct request *r, enum kafka_error error) {
 static void copy_queue(struct request *r, struct share_pair *pair, struct partition p) {
     struct kafka_stored_share *copy = REQUEST_NEW(r, struct kafka_stored_share);
     struct buffer runs = {0};
-    if (!copy) return;
+    if (!copy ||
+        !count_work(r, &((struct describing *)r->state)->work, pair->queue.window.table.n_used))
+        return;
     (void)share_queue_describe(&pair->queue, &runs, copy);
     const size_t n = copy->runs.n;
     if (KAFKA_FILL(&r->arena, copy->runs, n) && n)
@@ -46,7 +60,9 @@ static void describe_topic(struct request *r, const struct share_group *g, struc
     const struct topic_log *first = find_topic(r, name);
     const size_t n = asked ? asked->partitions.n : topics_count_partitions(first);
     *out = (struct kafka_shared_topic){.topic_name = name};
-    if (!KAFKA_FILL(&r->arena, out->partitions, n)) return;
+    if (!count_work(r, &((struct describing *)r->state)->work, 16 * n) ||
+        !KAFKA_FILL(&r->arena, out->partitions, n))
+        return;
     out->partitions.n = 0;
     for (size_t i = 0; i < n && !r->arena.failed; i++) {
         const int64_t index = asked ? asked->partitions.items[i].partition_index : (int64_t)i;
@@ -138,7 +154,7 @@ enum step describe_share_group_offsets_begin(struct request *r) {
         serve_description, refuse_description,  NULL,
         WAITS_FOR_MARKS,   .needs_index = true, .then = find_ends};
     const struct kafka_describe_share_group_offsets_request *in = r->in;
-    if (!coordinator_bound(r, in->groups.n, 0) || !(r->state = REQUEST_NEW(r, struct buffer)))
+    if (!coordinator_bound(r, in->groups.n, 0) || !(r->state = REQUEST_NEW(r, struct describing)))
         return STEP_DONE;
     r->release = release_copies;
     return coordinator_serve(r, &handler);
@@ -204,11 +220,12 @@ static void refuse_deletion(struct request *r, enum kafka_error error) {
 }
 
 static enum kafka_error delete_topic(struct request *r, struct share_table *t,
-                                     struct share_group *g, struct kafka_deleted_starts *out) {
+                                     struct share_group *g, struct kafka_deleted_starts *out,
+                                     size_t *work) {
     const struct topic_log *first = find_topic(r, out->name);
     const size_t n = first ? topics_count_partitions(first) : 1;
     bool has_any = false;
-    if (!topics_is_name(out->name)) return KAFKA_UNKNOWN_TOPIC;
+    if (!topics_is_name(out->name) || !count_work(r, work, 64 * n)) return KAFKA_UNKNOWN_TOPIC;
     for (size_t i = 0; i < n; i++)
         if (!partitions_permit(r, topics_log_name(out->name, i).text, ACL_READ))
             return KAFKA_TOPIC_AUTHORIZATION_FAILED;
@@ -229,10 +246,10 @@ static enum step serve_deletion(struct request *r, struct tables *all) {
     out->error_code = refusal.error;
     out->error_message = share_groups_explain(r, refusal);
     if (!refusal.error) (void)KAFKA_FILL(&r->arena, out->responses, in->topics.n);
-    for (size_t i = 0; i < out->responses.n; i++) {
+    for (size_t i = 0, work = 0; i < out->responses.n; i++) {
         out->responses.items[i].name = in->topics.items[i].name;
         out->responses.items[i].error_code =
-            delete_topic(r, &all->shares, g, &out->responses.items[i]);
+            delete_topic(r, &all->shares, g, &out->responses.items[i], &work);
     }
     return STEP_DONE;
 }

@@ -6,7 +6,9 @@
 
 void promotion_load(struct core *c);
 void promotion_request(struct core *c, const struct core_event *event, struct core_effects *fx);
-/* Takes a CANVASS or a STANCE. */
+static inline bool promotion_takes(const struct peer_msg *msg) {
+    return msg->kind == PEER_CANVASS || msg->kind == PEER_STANCE;
+}
 void promotion_message(struct core *c, struct core_peer *p, const struct peer_msg *msg,
                        struct core_effects *fx);
 /* Returns promoted_from (peer.proto) for a hello to a peer, which may be NULL. */

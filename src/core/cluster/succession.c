@@ -12,7 +12,7 @@ static void note_successor(struct core *c, uint64_t successor) {
     c->publish = true;
     log_event(c->options.log, LOG_ERROR, "cluster_superseded",
               log_hex("cluster", c->bootstrap.cluster_id), log_hex("successor", successor),
-              log_text("action", "appends are refused: save its records with 'replog read --node', "
+              log_text("action", "appends are refused: keep a copy of its directory, "
                                  "empty it, and add it there"));
 }
 

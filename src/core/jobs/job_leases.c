@@ -24,7 +24,8 @@ static uint64_t usual_delay_ms(const struct job_window *w, const struct job *job
     uint64_t ms = min_u64(w->consumer.lease_ms, FIRST_DELAY_MS);
     for (uint32_t i = 1; i < attempt && ms < MAX_DELAY_MS; i++) ms = min_u64(2 * ms, MAX_DELAY_MS);
     if (attempt && p->n_backoff) ms = p->backoff_ms[min_u64(attempt, p->n_backoff) - 1];
-    const uint64_t seed[] = {job->state.seq, job->state.token, attempt};
+    /* The jobs of a share group's reply return together, and stay one run. */
+    const uint64_t seed[] = {w->is_share ? 0 : job->state.seq, job->state.token, attempt};
     return ms + hash64(seed, sizeof seed) % (ms / JITTER_PART + 1);
 }
 

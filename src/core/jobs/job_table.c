@@ -171,3 +171,7 @@ void job_table_fit(struct job_table *t, size_t n_more) {
     bool is_sparse = t->capacity > (n ? SMALL_JOBS : BLOCK_JOBS) && n < t->capacity / 4;
     if (is_sparse || t->n_used + n_more > t->capacity) rebuild(t, n_more);
 }
+
+void job_table_shrink(struct job_table *t) {
+    if (t->capacity > BLOCK_JOBS && t->n_used - t->n_removed < t->capacity / 4) rebuild(t, 0);
+}

@@ -76,6 +76,8 @@ void job_table_open(struct job_table *t, struct job *job);
 struct job *job_table_remove(struct job_table *t, struct job *job);
 /* Makes room for further jobs in one step, or frees memory if most jobs were removed. */
 void job_table_fit(struct job_table *t, size_t n_more);
+/* Frees such memory also in a small table, for an owner that has very many. */
+void job_table_shrink(struct job_table *t);
 
 /* Puts a job into exactly these sets. */
 void job_table_place(struct job_table *t, struct job *job, unsigned sets);

@@ -24,7 +24,7 @@ static const struct {
                              .text = "its run loop is stuck"},
     [AILMENT_STOPPING] = {PROBES, .text = "stopping"}, /* the methods end their calls in order */
     [AILMENT_SUPERSEDED] = {BIT(NEED_COPY) | CURRENT | LEADER,
-                            .text = "'replog recover' has replaced its cluster by a new one"},
+                            .text = "a promotion or 'replog recover' has replaced its cluster"},
     [AILMENT_PROMISED] = {CURRENT | LEADER, .text = "it has left its cluster for a promotion"},
     [AILMENT_DIVERGED] = {CURRENT | LEADER,
                           .text = "the leader lacks records that are committed here"},

@@ -67,19 +67,15 @@ static inline bool rights_decide_access(const struct rights *t) {
 static inline bool right_is_quota(const struct right *entry) {
     return entry->key.data[0] == RIGHT_QUOTA;
 }
-/* Returns true for the key of a quota or a setting. */
-static inline bool right_permits_nothing(struct slice key) {
-    return key.data[0] == RIGHT_QUOTA || key.data[0] == RIGHT_GROUP_SETTING;
-}
 /* Returns true for the entry that marks a user of 'replog acl apply'. It is no password. */
 static inline bool right_is_mark(const struct right *entry) {
     return entry->key.data[0] == RIGHT_CREDENTIAL &&
            entry->key.data[entry->key.size_bytes - 1] == 0;
 }
-/* Returns true for an entry that does not count on a member with TLS. */
+/* Returns true for an entry that does not count on a member with TLS. A quota permits nothing, and
+ * so always counts. Of the settings of a group, only the copies of dead letters wait. */
 static inline bool right_is_unconfirmed(const struct rights *t, const struct right *entry) {
-    return entry->is_anonymous && entry->seq > t->confirmed_seq &&
-           !right_permits_nothing(entry->key);
+    return entry->is_anonymous && entry->seq > t->confirmed_seq && !right_is_quota(entry);
 }
 /* Returns the entry with this key, or NULL. */
 struct right *rights_find(const struct rights *t, struct slice key);
