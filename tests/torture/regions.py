@@ -8,7 +8,6 @@ import concurrent.futures
 import contextlib
 import datetime
 import itertools
-import math
 import re
 import sys
 import threading
@@ -32,7 +31,7 @@ sys.path.insert(0, MODULE)
 PATIENCE_S = 30
 IDLE_LAG_S = 2  # of a standby that has the whole log
 # The members of a promotion take the new id one after the other.
-ERRORS = "majority_lost|refused_by_peer .*(belongs to|has replaced) cluster"
+ERRORS = "majority_lost|cluster_superseded|refused_by_peer .*(belongs to|has replaced) cluster"
 
 
 class Ledger:
@@ -210,7 +209,8 @@ class Regions:
                 node.start()
 
     def crash(self, among):
-        self.kill(nodes := self.rng.sample(among, self.rng.choice((1, 1, 2, 3))))
+        nodes = self.rng.sample(among, len(among))[:self.rng.choice((1, 1, 2, 3))]
+        self.kill(nodes)
         time.sleep(self.rng.choice((0, self.rng.uniform(0, 2), self.rng.uniform(0, 5))))
         self.start(nodes)
 
@@ -279,36 +279,51 @@ class Regions:
             waits_at(at, node.id)
             change(at, "add", node.id, *options, "--wait")
 
+    def found_cluster(self):
+        """Returns the output of all commands. An absent standby returns, and gets one, too."""
+        absent = self.rng.sample(self.standbys, self.rng.choice((0, 0, 1)))
+        self.kill(absent)
+        event = self.rng.choice(("standby_promised", "standbys_promoted"))
+        out = self.operate([n for n in self.standbys if n not in absent], event, "promote", "--yes")
+        self.start(absent)
+        for node in absent:
+            (late := self.command([node], "promote", "--yes")).process.wait(8 * PATIENCE_S)
+            out += late.path.read_text()
+        return out
+
+    def rebuild(self, old_id):
+        """Replaces the directories of the old voters, and of standbys that were left out."""
+        found = {node: wait(lambda: self.c.status(at=node), PATIENCE_S, "a status")["cluster_id"]
+                 for node in self.standbys}
+        sound({*found.values()} <= {old_id, self.cluster_id}, f"clusters: {[*found.values()]}")
+        new = Cluster(self.t, [node for node in found if found[node] == self.cluster_id])
+        new.leader(PATIENCE_S)
+        voters = ids_with(new, "voter")
+        left_out = [node for node in found if node.id not in voters]
+        self.counts["standbys left out"] += len(left_out)
+        self.join(left_out, new)
+        self.join(self.voters, new, "--standby")
+
     def promote(self):
         with self.gates[self.transact], self.gates[self.append_jobs]:
             settled = time.time()
             self.c.wait_equal(PATIENCE_S)
         time.sleep(self.rng.uniform(0.5, 2))
         ended = self.lose_voters()
-        out = self.operate(self.standbys, self.rng.choice(("standby_promised", "standbys_promoted")),
-                           "promote", "--yes")
+        out = self.found_cluster()
         self.era += 1
         ids = set(re.findall(r"form cluster (\w+)", out))
         sound(len(ids) == 1 and self.cluster_id not in ids, f"the new clusters: {ids}")
-        old_id, self.cluster_id = self.cluster_id, ids.pop()
-        times = [datetime.datetime.fromisoformat(text).timestamp()
-                 for text in re.findall(r"acknowledged after (\d\S+)\.", out)]
-        complete = min(times, default=-math.inf)
+        complete = min((datetime.datetime.fromisoformat(text).timestamp()
+                        for text in re.findall(r"acknowledged after (\d\S+)\.", out)), default=0)
         check(complete > settled - IDLE_LAG_S, f"the standbys had all records at {settled}: {out}")
         for ledger in (self.lines, self.jobs):
             ledger.losses.append((complete, ended))
+        old_id, self.cluster_id = self.cluster_id, ids.pop()
         self.restart_workers()
-
-        found = {node: wait(lambda: self.c.status(at=node), PATIENCE_S, "a status")
-                 for node in self.standbys}
-        sound({s["cluster_id"] for s in found.values()} <= {old_id, self.cluster_id}, str(found))
-        new = Cluster(self.t, [n for n in found if found[n]["cluster_id"] == self.cluster_id])
-        new.ready()
-        left_out = [node for node in found if node.id not in ids_with(new, "voter")]
-        self.counts.update({"promotions": 1, "standbys left out": len(left_out)})
-        self.join(left_out, new)
-        self.join(self.voters, new, "--standby")
+        self.rebuild(old_id)
         self.swap()
+        self.counts["promotions"] += 1
 
     def run(self):
         self.start_clients()
