@@ -9,7 +9,8 @@ from harness import Appender, Cluster, becomes, check, check_once, equal, paused
 from http_port import scrape
 from kafka_clusters import connect, kafka_cluster
 from kafka_wire import Connection
-from standbys import add_standbys, ids_with, standby, take_in
+from operations import change, waits_at
+from standbys import add_standbys, ids_with, new_node, standby, take_in
 
 
 def text_of(c, *args, at=None):
@@ -120,6 +121,19 @@ def test_a_promotion_keeps_the_records_and_old_members_return_as_standbys(t):
     equal(standby(c, "switch").ok().json[0]["voters"], [1, 2, 3], "the voters")
     equal(c.lines(), [*records, "new\tvalue"], "the records")
     c.cli("verify").ok()
+
+
+def test_a_new_standby_reports_no_removal_to_another_cluster(t):
+    """After a promotion, an empty directory meets old members as well as new ones."""
+    old, new = t.cluster(1, name="old"), t.cluster(1, name="new")
+    node = new_node(new, 2)
+    node.extra += ["--join", f"{old.endpoints},{new.endpoints}"]
+    node.start()
+    for c in (old, new):
+        waits_at(c, node.id)
+    change(new, "add", node.id, "--standby", "--wait")
+    wait(lambda: "refused_by_peer" in old[1].log(), 10, "the refusal")
+    check("was removed" not in old[1].log(), old[1].log())
 
 
 def test_a_promotion_needs_a_majority_and_names_who_is_left_out(t):
