@@ -14,6 +14,7 @@ import kafka_port
 import loads
 import quotas
 import repairs
+import standby
 from figures import MEASURED, Table, replace_files
 from machine import say
 from processes import Failed
@@ -122,6 +123,8 @@ TABLES = (
              "per second", "timers, of a million that are due at once"))]),
     Published("large-stores", ["repairs"], [
         Row("", repairs.TABLE, row, [*repairs.SIZES]) for row in repairs.ROWS], rounds=1),
+    Published("regions", ["standby"], [
+        Row("", standby.TABLE, row, [MEASURED]) for row in standby.ROWS], rounds=1),
     THREADS)
 
 

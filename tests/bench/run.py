@@ -31,6 +31,7 @@ import pages
 import queues
 import quotas
 import repairs
+import standby
 import status_page
 import trial
 import upkeep
@@ -45,7 +46,7 @@ from tables import render
 GROUPS = {kind.name: kind for kind in SYSTEMS} | {kafka_port.GROUP: brokers.SYSTEMS} | {
     group.__name__.replace("_", "-"): group
     for module in (loads, libraries, logs, queues, extras, archive, upkeep, distance, wal, count,
-                   costs, status_page, trial, repairs, imports, disks, commands, quotas)
+                   costs, status_page, trial, repairs, imports, disks, commands, quotas, standby)
     for group in module.GROUPS}
 
 
@@ -119,7 +120,8 @@ def parse() -> argparse.Namespace:
         p.error("--steal must be above 0, and at most 100")
     if file_system(o.dir) in ("", "tmpfs", "ramfs"):
         p.error(f"--dir {o.dir} must be a directory on a disk: fsync does nothing in memory")
-    for name in {"links", "disks", "disks-released"} & {*o.groups} if os.geteuid() != 0 else ():
+    for_root = {"links", "disks", "disks-released", "standby"}
+    for name in for_root & {*o.groups} if os.geteuid() != 0 else ():
         p.error(f"the group {name} needs root: use sudo, or name the other groups")
     return o
 

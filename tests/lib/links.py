@@ -9,7 +9,7 @@ import subprocess
 from harness import check, needs, spawn
 
 SOURCE = os.path.splitext(os.path.abspath(__file__))[0] + ".c"
-CLIENT = 5  # the host of the clients; the members are on the hosts with their ids
+CLIENT = 7  # the host of the clients; the members are on the hosts with their ids
 NOT_PERMITTED = 77  # the exit status of links.c
 
 
