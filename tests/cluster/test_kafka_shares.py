@@ -178,7 +178,7 @@ def test_a_letter_that_its_topic_would_refuse_blocks_nothing(t):
     k = connect(c).create("jobs").create("dead", cleanup_policy="compact", max_message_bytes=2000)
     configure(k, "g", {"errors.deadletterqueue.topic.name": "dead",
                        "errors.deadletterqueue.copy.record.enable": "true"})
-    k.write("jobs", [Record(None, bytes(5000)), Record(None, b"small")])
+    k.write("jobs", [Record(None, bytes(5000), offset=0), Record(None, b"small")])
     a = Sharer(k, "g", "jobs")
     a.settle(a.take(), REJECT)
     becomes(lambda: [(r.key, r.value) for r in k.read("dead")],

@@ -9,7 +9,8 @@ from harness import Appender, Cluster, becomes, check, check_once, equal, free_p
 from http_port import scrape
 from kafka_clusters import connect, kafka_cluster
 from kafka_wire import Connection
-from standbys import add_standbys, ids_with, standby, take_in
+from operations import change, waits_at
+from standbys import add_standbys, ids_with, new_node, standby, take_in
 
 
 def text_of(c, *args, at=None):
@@ -150,6 +151,19 @@ def test_a_copy_of_an_old_member_has_the_records_that_a_promotion_has_lost(t):
     saved.start()
     equal([r["key"] for r in alone.read("--log", "orders")], ["lost"], "the saved records")
     c.append("key", "value", at=far)
+
+
+def test_a_new_standby_reports_no_removal_to_another_cluster(t):
+    """After a promotion, an empty directory meets old members as well as new ones."""
+    old, new = t.cluster(1, name="old"), t.cluster(1, name="new")
+    node = new_node(new, 2)
+    node.extra += ["--join", f"{old.endpoints},{new.endpoints}"]
+    node.start()
+    for c in (old, new):
+        waits_at(c, node.id)
+    change(new, "add", node.id, "--standby", "--wait")
+    wait(lambda: "refused_by_peer" in old[1].log(), 10, "the refusal")
+    check("was removed" not in old[1].log(), old[1].log())
 
 
 def test_a_promotion_needs_a_majority_and_names_who_is_left_out(t):
