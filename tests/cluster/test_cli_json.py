@@ -120,6 +120,9 @@ def kafka_group(t, run):
     Producer(member.k).init().write("a", "undecided").offset("g", "a", 1)
     run("group", "list", at=c.endpoints)
     run("group", "show", "g", at=c.endpoints)
+    for line in ("group set s share.delivery.count.limit=3", "group seek s --topic a --to 0",
+                 "group show s"):
+        run(*line.split(), at=c.endpoints)
     for line in ("group describe g", "group seek h --topic a --to 0", "group delete h",
                  "topic describe a", "topic create z", "topic list",
                  "topic set z --partitions 2 --reset retention.ms", "topic delete z",

@@ -138,14 +138,15 @@ def test_operators_see_groups_and_their_names_stay_text(t):
     equal(g.commit("a", {0: 4}) + Group(k, "plain").commit("a", {0: 9}), [0, 0], "the commits")
     groups = c.cli("group", "list").ok().json
     ids = [group.pop("id") for group in groups]
+    classic = {"type": "classic", "open": None, "failing": None}
     equal(groups,
-          [{"name_b64": encoded, "state": "Stable", "members": 1, "lag": 6},
-           {"name": "plain", "state": "Empty", "members": 0, "lag": 1}], "the list")
+          [{"name_b64": encoded, "state": "Stable", "members": 1, "lag": 6, **classic},
+           {"name": "plain", "state": "Empty", "members": 0, "lag": 1, **classic}], "the list")
     equal(c.cli("group", "show", HOSTILE).ok().json,
           [{"member": g.id, "client_b64": encoded, "host": "/127.0.0.1"},
            {"log": "a", "offset": 4, "end": 10, "lag": 6}], "the group")
     c.cli("group", "show", "absent").fails("NOT_FOUND", "group list")
-    for args, cells in ((["list"], [4, 4, 4]), (["show", HOSTILE], [3, 3, 4, 4])):
+    for args, cells in ((["list"], [7, 7, 7]), (["show", HOSTILE], [3, 3, 4, 4])):
         out = on_terminal(t.replog, "-e", c.endpoints, "group", *args)
         equal([len(re.split(r"\t|  +", line.strip())) for line in out.splitlines() if line], cells,
               f"the columns of {out!r}")

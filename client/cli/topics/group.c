@@ -15,14 +15,15 @@ const char help_group[] =
     "       replog group seek NAME --to WHERE [--topic TOPIC] [--partition N] [--dry-run]\n"
     "       replog group delete NAME [--topic TOPIC]\n"
     "       replog group show NAME\n"
+    "       replog group set NAME KEY=VALUE...\n"
     "\n"
     "Administers the groups of Kafka's clients. The caller needs the right to read the\n"
     "partitions. describe and seek also need read for the group's name, and delete needs\n"
     "admin. list and show need read for the log " GROUP_LOG ".\n"
     "\n"
-    "  list      prints NAME<TAB>STATE<TAB>MEMBERS<TAB>LAG for each group. The lag counts\n"
-    "            the records after its committed offsets, and all records of assigned\n"
-    "            partitions without one\n"
+    "  list      prints NAME<TAB>STATE<TAB>MEMBERS<TAB>LAG<TAB>TYPE<TAB>OPEN<TAB>FAILING for\n"
+    "            each group. The lag counts the records after its committed offsets, and all\n"
+    "            records of assigned partitions without one\n"
     "  describe  shows its state, protocol and members, and the offset, lag and owner of\n"
     "            each partition of its topics. OFFSET is the next record that it reads\n"
     "  seek      sets its offsets. Stop its members first. With --topic, it also creates a\n"
@@ -31,7 +32,11 @@ const char help_group[] =
     "            offsets for that topic, which no member may be reading\n"
     "  show      prints member<TAB>ID<TAB>CLIENT<TAB>HOST for each member, and\n"
     "            offset<TAB>LOG<TAB>OFFSET<TAB>END<TAB>LAG for each partition that has a\n"
-    "            committed offset or is assigned. Without a commit, OFFSET is -1\n"
+    "            committed offset or is assigned. Without a commit, OFFSET is -1.\n"
+    "            A share group adds OPEN and FAILING, its line of list after the word\n"
+    "            group, and setting<TAB>KEY<TAB>VALUE for each of its own settings\n"
+    "  set       changes settings of a share group, also before it exists, and prints its\n"
+    "            own ones. KEY= restores the default. It needs admin for the group's name\n"
     "\n"
     "      --to WHERE     start or end: of each partition. A number is an offset from\n"
     "                     START to END of a single partition. A time means the first record\n"
@@ -47,17 +52,24 @@ const char help_group[] =
     "\n"
     "    replog group seek billing --topic orders --partition 2 --to 42\n"
     "\n"
+    "In a share group, OFFSET is the first unfinished record, and LAG counts the unfinished\n"
+    "ones. OPEN counts those of them that it has begun, and FAILING those with a failed\n"
+    "delivery. After seek, it gets all records from OFFSET on, also finished ones. seek\n"
+    "creates a share group if the name has settings.\n"
+    "\n"
     "JSON:\n"
     "list prints one object for each group. A text that is not UTF-8 is in base64, in a\n"
     "field whose name ends with _b64.\n"
     "  name, state   the state is Empty, Stable, PreparingRebalance or CompletingRebalance;\n"
     "                with group.protocol=consumer, the last two are Assigning and Reconciling\n"
     "  members, lag  the number of its members, and its lag\n"
+    "  type          classic, consumer or share\n"
+    "  open, failing  the open and the failing records of a share group; otherwise null\n"
     "  id            its number on the status page and in the metrics\n"
     "\n"
     "describe prints one object.\n"
     "  name, state, lag        as for list\n"
-    "  protocol, assignor      classic or consumer, and its assignor, which may be empty\n"
+    "  protocol, assignor      its type, and its assignor, which may be empty\n"
     "  members[].member        the id of a member\n"
     "  members[].instance      its group.instance.id, or empty\n"
     "  members[].client        its client.id\n"
@@ -83,7 +95,12 @@ const char help_group[] =
     "show prints one object for each member and each offset.\n"
     "  member, client, host   the id of a member, its client.id, and its address\n"
     "  log, offset, end, lag  a partition, its committed and its next offset, and their\n"
-    "                         difference\n";
+    "                         difference\n"
+    "  open, failing          only in a share group, which also has an object as in list\n"
+    "  setting, value         one of its own settings\n"
+    "\n"
+    "set prints one object for each of the group's own settings.\n"
+    "  setting, value  its key and its value\n";
 
 /* Fills the view. The logs come last, so that no offset lies beyond its end. */
 static replog_status load(struct group_cmd *cmd, bool may_be_new) {
@@ -167,7 +184,7 @@ static void warn_of_offsets(const struct group_cmd *cmd) {
             "replog: warning: %" PRIu64
             " records after the group's offsets were dropped, so auto.offset.reset decides where it goes on: 'replog group seek NAME --topic TOPIC --partition N --to start' keeps the rest of such a partition\n",
             n_dropped);
-    if (!has_offsets)
+    if (!has_offsets && !cmd->view.is_shared)
         fprintf(
             stderr,
             "replog: warning: the group has no committed offsets%s, so its lag does not show what it has read: 'replog group seek' sets them\n",
@@ -182,8 +199,9 @@ static replog_status describe(struct group_cmd *cmd) {
     struct rows *r = &cmd->rows;
     if (load(cmd, false) || kafka_call_list_groups(&cmd->k, &request, &all))
         return cmd->k.err.status;
-    struct kafka_listed_group listed = {.group_state = cmd->view.group.group_state,
-                                        .group_type = slice_of_text("classic")};
+    struct kafka_listed_group listed = {
+        .group_state = cmd->view.group.group_state,
+        .group_type = slice_of_text(cmd->view.is_shared ? "share" : "classic")};
     for (size_t i = 0; i < all.groups.n; i++)
         if (slice_compare(all.groups.items[i].group_id, slice_of_text(cmd->name)) == 0)
             listed = all.groups.items[i];
@@ -202,13 +220,24 @@ static replog_status describe(struct group_cmd *cmd) {
 /* ---- seek and delete */
 
 static replog_status seek(struct group_cmd *cmd) {
-    return load(cmd, cmd->topic != NULL) ? cmd->k.err.status : group_seek(cmd);
+    if (load(cmd, cmd->topic != NULL)) return cmd->k.err.status;
+    /* Only share groups have settings. An older member, or a lack of rights, shows none. */
+    if (!cmd->view.exists && !shares_ask_values(&cmd->k, slice_of_text(cmd->name), &cmd->values))
+        cmd->view.is_shared = cmd->values.n > 0;
+    return group_seek(cmd);
 }
 
 static replog_status delete_offsets(struct group_cmd *cmd) {
     struct kafka_numbered_topic topic = {.name = slice_of_text(cmd->topic)};
     const struct kafka_offset_delete_request request = {slice_of_text(cmd->name), {&topic, 1}};
     if (load(cmd, false)) return cmd->k.err.status;
+    if (cmd->view.is_shared) {
+        const struct kafka_delete_share_group_offsets_request starts = {
+            request.group_id, {&(struct kafka_named_topic){topic.name}, 1}};
+        replog_status status = kafka_call_delete_share_group_offsets(
+            &cmd->k, &starts, &(struct kafka_delete_share_group_offsets_reply){0});
+        return cmd->k.code == KAFKA_UNKNOWN_TOPIC ? REPLOG_OK : status; /* it has none there */
+    }
     if (!KAFKA_FILL(&cmd->k.arena, topic.partitions, cmd->view.n))
         return error_no_memory(&cmd->k.err, "a request");
     for (size_t i = 0; i < cmd->view.n; i++)
@@ -238,16 +267,13 @@ static const struct option own[] = {{"to", required_argument, NULL, 'w'},
                                     {"dry-run", no_argument, NULL, 'd'},
                                     {0}};
 
-static const char verb_names[] = "list describe seek delete show";
+static const char verb_names[] = "list describe seek delete show set";
 static const struct verb {
     const char *options; /* their letters */
     int n_names;
     replog_status (*run)(struct group_cmd *cmd);
-} verbs[] = {{"", 0, group_list},
-             {"t", 1, describe},
-             {"wtpd", 1, seek},
-             {"t", 1, delete_group},
-             {"", 1, group_list}};
+} verbs[] = {{"", 0, group_list},    {"t", 1, describe},  {"wtpd", 1, seek},
+             {"t", 1, delete_group}, {"", 1, group_list}, {"", 1, group_set}};
 
 /* Removes the white space and the double quotes that files and jq leave around a value. */
 static char *trim(char *text) {
@@ -295,6 +321,18 @@ static bool take_option(struct group_cmd *cmd, int option) {
     }
 }
 
+static bool take_setting(struct group_cmd *cmd, const char *text) {
+    const size_t n = strcspn(text, "=");
+    const struct share_setting *row = share_setting_find((struct slice){(const uint8_t *)text, n});
+    if (!text[n] || strlen(text + n) > SHARE_VALUE_BYTES)
+        return !cli_usage(NULL, "set needs KEY=VALUE with up to 255 bytes, got '%.80s'", text);
+    if (!row) return !cli_usage(NULL, "a share group has no setting '%.*s'", (int)n, text);
+    struct slice *value = &cmd->values.of[row - share_setting_rows];
+    if (value->data) return !cli_usage(NULL, "give %s only once", row->name);
+    *value = slice_of_text(text + n + 1);
+    return true;
+}
+
 int cmd_group(struct cli *cli, int argc, char **argv) {
     struct group_cmd cmd = {.cli = cli, .partition = UINT64_MAX};
     bool given[128] = {false};
@@ -309,6 +347,10 @@ int cmd_group(struct cli *cli, int argc, char **argv) {
     for (const struct option *o = own; o->name; o++)
         if (given[o->val] && !strchr(verb->options, o->val))
             return cli_usage(NULL, "%s has no option --%s", word, o->name);
+    if (verb->run == group_set && n == 1)
+        return cli_usage(NULL, "set needs KEY=VALUE, as in share.auto.offset.reset=earliest");
+    for (; verb->run == group_set && n > 1; n--)
+        if (!take_setting(&cmd, argv[optind + n])) return CLI_USAGE;
     if (n > verb->n_names) return cli_usage(NULL, "unexpected argument '%s'", argv[argc - 1]);
     if (n < verb->n_names) return cli_usage(NULL, "%s needs the NAME of a group", word);
     if (verb->run == seek && !given['w'])

@@ -89,14 +89,15 @@ static replog_status commit(struct group_cmd *cmd, struct kafka_commit_partition
         return error_no_memory(&cmd->k.err, "a request");
     for (size_t i = 0; i < v->n; i++)
         request.topics.items[i] = (struct kafka_commit_topic){v->positions[i].topic, {&to[i], 1}};
-    return kafka_call_offset_commit(&cmd->k, &request, &(struct kafka_offset_commit_reply){0});
+    return shares_commit(&cmd->k, v->is_shared, &request);
 }
 
 static void print(struct group_cmd *cmd, const struct kafka_commit_partition *to) {
     struct rows *r = &cmd->rows;
     if (!cmd->view.exists)
-        fprintf(stderr, "replog: warning: no group had this name, so this %s one\n",
-                cmd->is_dry_run ? "would create" : "has created");
+        fprintf(stderr, "replog: warning: no group had this name, so this %s %s\n",
+                cmd->is_dry_run ? "would create" : "has created",
+                cmd->view.is_shared ? "a share group, because the name has settings" : "one");
     if (cmd->is_dry_run)
         fprintf(stderr, "replog: dry run: nothing has changed%s\n",
                 cmd->view.group.members.n ? "; stop the group's members before the real run" : "");

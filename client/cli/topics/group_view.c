@@ -4,6 +4,7 @@
 
 #include "base/array.h"
 #include "base/error.h"
+#include "client/cli/topics/shares.h"
 
 static void add(struct group_view *v, const char *only_topic, struct group_position p) {
     if (only_topic && slice_compare(p.topic, slice_of_text(only_topic)) != 0) return;
@@ -21,6 +22,54 @@ static void add_assigned(struct group_view *v, const char *topic,
     free(a.items);
 }
 
+static replog_status load_sharers(struct group_view *v, struct kafka_caller *k,
+                                  struct slice group) {
+    const struct kafka_share_group_describe_request request = {
+        .group_ids = {&(struct kafka_name){group}, 1}};
+    struct kafka_share_group_describe_reply reply;
+    if (kafka_call_share_group_describe(k, &request, &reply)) return k->err.status;
+    if (reply.groups.n != 1) return kafka_call_fail(k, REPLOG_INTERNAL, KAFKA_CALL_MALFORMED);
+    const struct kafka_described_share_group *g = reply.groups.items;
+    v->group.group_state = g->group_state;
+    v->group.protocol_data = g->assignor_name;
+    if (!KAFKA_FILL(&k->arena, v->group.members, g->members.n))
+        return error_no_memory(&k->err, "a group");
+    for (size_t i = 0; i < g->members.n; i++) {
+        const struct kafka_described_sharer *m = &g->members.items[i];
+        v->group.members.items[i] = (struct kafka_described_member){
+            .member_id = m->member_id, .client_id = m->client_id, .client_host = m->client_host};
+    }
+    return REPLOG_OK;
+}
+
+/* DescribeGroups reports a share group as missing. Older members know only ListGroups. */
+static replog_status load_shared(struct group_view *v, struct kafka_caller *k, struct slice group,
+                                 const char *topic) {
+    const struct kafka_list_groups_request request = {
+        .types_filter = {&(struct kafka_name){slice_of_text("share")}, 1}};
+    struct kafka_list_groups_reply all;
+    if (kafka_call_list_groups(k, &request, &all)) return k->err.status;
+    for (size_t i = 0; i < all.groups.n; i++)
+        v->is_shared |= slice_equals(all.groups.items[i].group_id, group);
+    if (!(v->exists = v->is_shared)) return REPLOG_OK;
+    struct kafka_asked_share_group asked = {.group_id = group};
+    struct kafka_describe_share_group_offsets_reply reply;
+    if (load_sharers(v, k, group) ||
+        kafka_call_describe_share_group_offsets(
+            k, &(struct kafka_describe_share_group_offsets_request){{&asked, 1}}, &reply))
+        return k->err.status;
+    for (size_t i = 0; reply.groups.n && i < reply.groups.items->topics.n; i++) {
+        const struct kafka_shared_topic *t = &reply.groups.items->topics.items[i];
+        for (size_t n = 0; n < t->partitions.n; n++) {
+            const struct kafka_shared_partition *p = &t->partitions.items[n];
+            add(v, topic,
+                (struct group_position){t->topic_name, (uint64_t)p->partition_index,
+                                        p->start_offset, .lag = p->lag});
+        }
+    }
+    return REPLOG_OK;
+}
+
 replog_status group_view_load(struct group_view *v, struct kafka_caller *k, struct slice group,
                               const char *topic) {
     const struct kafka_describe_groups_request request = {
@@ -34,6 +83,7 @@ replog_status group_view_load(struct group_view *v, struct kafka_caller *k, stru
     if (described.groups.n != 1) return kafka_call_fail(k, REPLOG_INTERNAL, KAFKA_CALL_MALFORMED);
     v->group = described.groups.items[0];
     v->exists = slice_compare(v->group.group_state, slice_of_text("Dead")) != 0;
+    if (!v->exists && load_shared(v, k, group, topic)) return k->err.status;
     for (size_t i = 0; i < v->group.members.n && group_has_consumers(v->group.protocol_type); i++)
         add_assigned(v, topic, &v->group.members.items[i]);
     for (size_t i = 0; i < fetched.topics.n; i++) {
@@ -60,6 +110,7 @@ static void merge(struct group_view *v) {
     for (const struct group_position *p = last + 1; p < v->positions + v->n; p++) {
         if (compare(last, p) != 0) *++last = *p;
         if (p->offset >= 0) last->offset = p->offset;
+        if (p->offset >= 0) last->lag = p->lag;
         if (p->owner) last->owner = p->owner;
     }
     v->n = (size_t)(last + 1 - v->positions);
@@ -71,8 +122,10 @@ void group_view_measure(struct group_view *v, const struct catalog *catalog) {
         struct group_position *p = &v->positions[i];
         const struct listed_log *log = catalog_partition(catalog, p->topic, p->index);
         if (log) p->log = catalog_offsets(log);
-        p->lag =
-            log && (p->offset >= 0 || p->owner) ? (int64_t)lag_of(&p->log, p->offset, true) : -1;
+        if (!log || (p->offset < 0 && !p->owner))
+            p->lag = -1;
+        else if (!v->is_shared)
+            p->lag = (int64_t)lag_of(&p->log, p->offset, true);
         if (p->lag > 0) v->lag += p->lag;
     }
 }

@@ -17,6 +17,8 @@ struct group_position {
 struct group_view {
     struct kafka_described_group group;
     bool exists;
+    bool
+        is_shared; /* its offsets are the first unfinished records, and no partition has an owner */
     struct group_position *positions;
     size_t n, capacity;
     bool failed; /* out of memory */

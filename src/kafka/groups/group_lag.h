@@ -38,6 +38,10 @@ struct group_lag {
     uint64_t n_open, n_failing; /* as in struct partition_lag */
     uint64_t position;          /* the sum of its committed offsets, or of its finished records */
 };
+/* Returns Kafka's name for the type of the group. */
+static inline const char *group_lag_type(const struct group_lag *group) {
+    return group->is_share_group ? "share" : group->is_consumer_group ? "consumer" : "classic";
+}
 /* Returns the number that stands for the group where its name is hidden. */
 uint64_t group_lag_id(const struct group_lag *group);
 
