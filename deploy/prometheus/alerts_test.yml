@@ -1043,6 +1043,25 @@ tests:
               summary: A group of Kafka's clients has records to read, and commits no progress.
               runbook: docs/operate/runbooks.md#a-kafka-group-makes-no-progress
 
+  - name: records of a share group keep failing
+    interval: 1m
+    input_series:
+      - series: replog_role{cluster="a",instance="a1",role="leader"}
+        values: 1x40
+      - series: replog_kafka_group_failing_records{cluster="a",group_id="1",instance="a1"}
+        values: 2x40
+      - series: replog_kafka_group_failing_records{cluster="a",group_id="2",instance="a1"}
+        values: 2x19 0 2x19
+    alert_rule_test:
+      - {alertname: ReplogShareGroupFailing, eval_time: 29m, exp_alerts: []}
+      - alertname: ReplogShareGroupFailing
+        eval_time: 35m
+        exp_alerts:
+          - exp_labels: {cluster: a, group_id: "1", severity: warning}
+            exp_annotations:
+              summary: A share group always has unfinished records whose delivery has failed.
+              runbook: docs/operate/runbooks.md#a-kafka-group-makes-no-progress
+
   - name: groups with members lack metrics
     interval: 1m
     input_series:

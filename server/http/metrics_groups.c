@@ -78,14 +78,18 @@ static void put_groups(struct buffer *out, const struct choice *c) {
     static const char *const families[][2] = {
         {"kafka_group_members",
          "Members of each group that has some, and of the 32 other groups with most lag."},
-        {"kafka_group_lag_records", "Records after its commits, or assigned without one."},
-        {"kafka_group_position", "The sum of its committed offsets."}};
+        {"kafka_group_lag_records",
+         "Records after its commits, or assigned without one. Of a share group: unfinished ones."},
+        {"kafka_group_position", "The sum of its committed offsets, or of its finished records."},
+        {"kafka_group_open_records", "Unfinished records that a share group has begun."},
+        {"kafka_group_failing_records", "Those of them with a failed delivery."}};
     for (size_t f = 0; f < sizeof families / sizeof *families; f++) {
         head(out, families[f][0], "gauge", families[f][1]);
         for (size_t i = 0; i < c->n; i++) {
             const struct inventory_group *g = c->groups[i];
-            const uint64_t values[] = {g->members, g->row.lag, g->position % COUNTER_WRAP};
-            put_series(out, families[f][0], g, NULL, values[f]);
+            const uint64_t values[] = {g->members, g->row.lag, g->position % COUNTER_WRAP, g->open,
+                                       g->failing};
+            if (values[f] != UINT64_MAX) put_series(out, families[f][0], g, NULL, values[f]);
         }
     }
 }
@@ -93,7 +97,7 @@ static void put_groups(struct buffer *out, const struct choice *c) {
 static void put_topics(struct buffer *out, const struct inventory *v, const struct choice *c) {
     static const char *const families[][2] = {
         {"kafka_group_topic_lag_records", "The lag of such a group in one topic."},
-        {"kafka_group_topic_position", "The sum of its committed offsets in that topic."}};
+        {"kafka_group_topic_position", "Its position in that topic."}};
     for (size_t f = 0; f < sizeof families / sizeof *families; f++) {
         head(out, families[f][0], "gauge", families[f][1]);
         for (size_t i = 0; i < c->n; i++) {

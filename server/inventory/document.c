@@ -9,7 +9,7 @@
 struct inventory_offset {
     struct inventory_row row; /* with the id and the name of the log */
     const char *topic, *client;
-    uint64_t topic_id, partition, offset, start_offset, end_offset, member;
+    uint64_t topic_id, partition, offset, start_offset, end_offset, member, open, failing;
 };
 
 // clang-format off
@@ -37,12 +37,13 @@ static const struct listing_field log_fields[] = {
     {0}};
 static const struct listing_field group_fields[] = {
     FIELD(group, TEXT, state), FIELD(group, TEXT, protocol), FIELD(group, SUM, members),
-    FIELD(group, SUM, partitions), FIELD(group, NUMBER, topics), {0}};
+    FIELD(group, SUM, partitions), FIELD(group, NUMBER, topics), FIELD(group, NUMBER, open),
+    FIELD(group, NUMBER, failing), {0}};
 static const struct listing_field offset_fields[] = {
     FIELD(offset, TEXT, topic), FIELD(offset, NUMBER, topic_id), FIELD(offset, NUMBER, partition),
     FIELD(offset, NUMBER, offset), FIELD(offset, NUMBER, start_offset),
     FIELD(offset, NUMBER, end_offset), FIELD(offset, NUMBER, member), FIELD(offset, NAME, client),
-    {0}};
+    FIELD(offset, NUMBER, open), FIELD(offset, NUMBER, failing), {0}};
 static const struct listing_field queue_fields[] = {
     FIELD(queue, NAME, log), FIELD(queue, NUMBER, log_id), FIELD(queue, NUMBER, topic_id),
     JOBS(SUM, waiting), JOBS(SUM, open), JOBS(SUM, parked), JOBS(MAX, oldest_ms),
@@ -95,9 +96,12 @@ static void put_topic(struct buffer *out, const struct inventory *v,
     for (size_t i = 0; i < v->groups.n; i++) {
         struct inventory_group g = v->groups.items[i];
         g.row.lag = g.partitions = 0;
+        if (g.open != UINT64_MAX) g.open = g.failing = 0;
         for (size_t k = g.first_position; k < g.end_position; k++) {
             if (v->logs.items[v->positions.items[k].log].topic != topic) continue;
             g.row.lag += v->positions.items[k].lag;
+            g.open += v->positions.items[k].n_open;
+            g.failing += v->positions.items[k].n_failing;
             g.partitions++;
         }
         if (g.partitions) buffer_append(&groups, &g, sizeof g);
@@ -125,6 +129,8 @@ static void put_group(struct buffer *out, const struct inventory *v,
             .start_offset = log->start_offset,
             .end_offset = log->end_offset,
             .member = p->member,
+            .open = g->open == UINT64_MAX ? UINT64_MAX : p->n_open,
+            .failing = g->open == UINT64_MAX ? UINT64_MAX : p->n_failing,
             .client = p->client};
         buffer_append(&rows, &row, sizeof row);
     }

@@ -187,7 +187,11 @@ static void add_reading(struct scanning *x, const struct inventory_topic *t,
     if (t->last_reading >= v->readings.n) return;
     struct inventory_reading *r = &v->readings.items[t->last_reading];
     r->lag += p->lag;
-    r->position += p->offset < 0 ? 0 : (uint64_t)p->offset;
+    /* A share group makes progress while its first unfinished record waits. */
+    if (x->walk.group.is_share_group)
+        r->position += p->end_offset - min_u64(p->lag, p->end_offset);
+    else if (p->offset > 0)
+        r->position += (uint64_t)p->offset;
 }
 
 static void add_position(void *user, const struct partition_lag *p) {
@@ -212,8 +216,14 @@ static void add_position(void *user, const struct partition_lag *p) {
             inventory_copy_name(v, kafka_text_cut(p->client, GROUP_MAX_NAME_BYTES));
     x->failed |= !GROW(v->positions);
     if (x->failed) return;
-    v->positions.items[v->positions.n++] = (struct inventory_position){
-        (uint32_t)(x->log - v->logs.items), p->member, p->offset, p->lag, x->clients[p->member]};
+    v->positions.items[v->positions.n++] =
+        (struct inventory_position){(uint32_t)(x->log - v->logs.items),
+                                    p->member,
+                                    p->offset,
+                                    p->lag,
+                                    x->clients[p->member],
+                                    (uint32_t)p->n_open,
+                                    (uint32_t)p->n_failing};
 }
 
 static void add_figure(struct group_figures *all, uint64_t id, const struct group_lag *g) {
@@ -236,7 +246,9 @@ static void add_group(void *user, const struct group_lag *g) {
                                           .name = inventory_copy_name(v, slice_of_text(g->name)),
                                           .lag = g->lag};
     x->group.state = group_state_name(g->state);
-    x->group.protocol = g->is_consumer_group ? "consumer" : "classic";
+    x->group.protocol = group_lag_type(g);
+    x->group.open = g->is_share_group ? g->n_open : UINT64_MAX;
+    x->group.failing = g->is_share_group ? g->n_failing : UINT64_MAX;
     x->group.members = g->n_members;
     x->group.end_position = v->positions.n;
     x->group.position = g->position;

@@ -59,6 +59,7 @@ struct inventory_position {
     int64_t offset;
     uint64_t lag;
     const char *client;
+    uint32_t n_open, n_failing;
 };
 
 /* The sums of a group's positions in one topic. */
@@ -71,7 +72,8 @@ struct inventory_group {
     struct inventory_row row;
     const char *state, *protocol;
     uint64_t members, partitions, topics;
-    uint64_t position;                   /* the sum of its committed offsets */
+    uint64_t open, failing;              /* records of a share group; UINT64_MAX in others */
+    uint64_t position;                   /* as in struct group_lag */
     size_t first_position, end_position; /* indexes of `positions` */
     size_t first_reading;                /* an index of `readings`, with one for each topic */
     bool has_all_readings;

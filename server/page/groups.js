@@ -12,9 +12,15 @@ function state(g) {
   return badge(g.state, g.state === "Stable" ? "ok" : "info");
 }
 
+/** @param {Row} g */
+const failing = (g) => g.failing > 0 && badge(`${count(g.failing)} failing`, "warning");
+
 /** Clients of one program often have the same id, so each has a number, too. @param {Row} p */
-const owner = (p) => [p.client && [el("bdi", {}, p.client), " "],
-  el("span", { class: "muted" }, p.member ? `client ${p.member}` : "no owner")];
+function owner(p) {
+  if (typeof p.open === "number") return [`shared, ${count(p.open)} open`, failing(p)];
+  return [p.client && [el("bdi", {}, p.client), " "],
+    el("span", { class: "muted" }, p.member ? `client ${p.member}` : "no owner")];
+}
 
 /** @type {import("./table.js").Table} */
 export const GROUPS = {
@@ -22,7 +28,7 @@ export const GROUPS = {
   id: "groups",
   title: "Groups",
   columns: [
-    { title: "Name", field: "name", cell: (g) => [linkTo("group", g), state(g)] },
+    { title: "Name", field: "name", cell: (g) => [linkTo("group", g), state(g), failing(g)] },
     { title: "Partitions", field: "partitions", style: "extra" },
     { title: "Members", field: "members" },
     LAG],
@@ -42,7 +48,8 @@ export const OFFSETS = {
     { title: "Offset", field: "offset", cell: (p) => count(p.offset) || "–" },
     { title: "End offset", field: "end_offset", style: "extra" },
     LAG],
-  note: "Lag counts the records from the committed offset on, or all if there is no commit yet.",
+  note: "Lag counts the records from the committed offset on, or all if there is no commit yet."
+    + " In a share group, it counts the unfinished records.",
 };
 
 /** @type {import("./table.js").Details} */
@@ -54,6 +61,8 @@ export const GROUP = {
     ["Protocol", g.protocol === "consumer" ? "consumer (KIP-848)" : g.protocol],
     ["State", g.state],
     ["Members", count(g.members)],
+    ...(g.protocol === "share"
+      ? [["Open records", count(g.open)], ["Failing records", count(g.failing)]] : []),
     ["Topics", count(g.topics)],
     ["Partitions", count(g.partitions)]],
   advice: (g, { offsets }) => (offsets.count < g.partitions

@@ -20,6 +20,7 @@ from harness import SLOW, Cluster, Failure, check, checkpoint_of, equal, needs, 
 from jobs import Jobs
 from kafka_clusters import add_port, connect
 from kafka_groups import Group, assignment
+from kafka_shares import RELEASE, Sharer, configure
 from kafka_transactions import Producer
 from kafka_wire import batch, numbered
 from named_logs import SMALL_WAL, Logs
@@ -270,7 +271,11 @@ def stall_a_kafka_group(t, c, alerts):
     k = open_kafka_port(t, c, alerts).create("orders")
     k.write("orders", numbered(2))
     equal(Group(k, "readers").commit("orders", {0: 1}), [0], "the commit")
+    configure(k, "senders")
+    sharer = Sharer(k, "senders", "orders")
+    sharer.settle(sharer.take(), RELEASE)
     Producer(k).init().write("orders", "undecided")
+    yield from alerts.fires("ReplogShareGroupFailing", group="senders")
     yield from alerts.fires("ReplogKafkaGroupStalled", group="readers", topic="orders")
     yield from repeating(lambda: k.produce("orders", batch(numbered(1)), acks=2),
                          alerts.fires("ReplogKafkaRequestsFail", api="Produce"))

@@ -1,6 +1,7 @@
 """Tests share groups in `replog group`, on the page, in the metrics, and in copies and imports."""
 
-from harness import equal
+from harness import becomes, equal
+from http_port import details, scrape
 from kafka_clusters import connect, kafka_cluster
 from kafka_groups import Group
 from kafka_shares import ACCEPT, RELEASE, Sharer, configure, share_offsets
@@ -74,3 +75,24 @@ def test_settings_precede_their_group(t):
     equal(settings(c), {LIMIT: "3"}, "the settings")
     c.cli("group", "seek", "g", "--topic", "jobs", "--to", 2).ok()
     equal(share_offsets(k, "g"), {("jobs", 0): (2, 1)}, "the offsets of the new share group")
+
+
+def test_the_page_and_the_metrics_count_finished_records(t):
+    def figures():
+        return {name.split("{")[0].removeprefix("replog_kafka_group_"): value
+                for name, value in scrape(c[1]).items() if 'group="g"' in name}
+
+    c, k, a = begin(t, 1, ["--http-log-names", "on"], http=True)
+    equal(Group(k, "plain").commit("jobs", {0: 5}), [0], "a commit")
+    becomes(figures, {"members": 1, "lag_records": 4, "position": 2, "open_records": 2,
+                      "failing_records": 1, "topic_lag_records": 4, "topic_position": 2}, 10,
+            "the metrics")
+    page = details(c[1], "group", "g")
+    equal([(row["lag"], row["open"], row["failing"])
+           for row in (page["item"], *page["offsets"]["rows"])], [(4, 2, 1)] * 2, "the page")
+    becomes(lambda: {g["name"]: (g["protocol"], g.get("failing"))
+                     for g in details(c[1], "topic", "jobs")["groups"]["rows"]},
+            {"g": ("share", 1), "plain": ("classic", None)}, 10, "the groups of the topic")
+    equal(sum("kafka_group_open_records{" in name for name in scrape(c[1])), 1, "the series")
+    a.settle([2])  # the start stays, but ReplogKafkaGroupStalled must see progress
+    becomes(lambda: figures()["topic_position"], 3, 10, "the position")

@@ -317,6 +317,16 @@ groups:
           summary: "A group of Kafka's clients has records to read, and commits no progress."
           runbook: docs/operate/runbooks.md#a-kafka-group-makes-no-progress
 
+      - alert: ReplogShareGroupFailing
+        expr: >-
+          max by (cluster, group_id, group) (replog_kafka_group_failing_records > 0
+            and on (cluster, instance) replog_role{role="leader"} == 1)
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "A share group always has unfinished records whose delivery has failed."
+          runbook: docs/operate/runbooks.md#a-kafka-group-makes-no-progress
+
       - alert: ReplogKafkaGroupsOmitted
         expr: max by (cluster) (replog_kafka_groups_omitted) > 0
         for: 10m
