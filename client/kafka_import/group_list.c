@@ -10,6 +10,8 @@
 #include "kafka/groups/assignment.h"
 
 #define OFFSETS_TOPIC "__consumer_offsets"
+/* Version 1 cannot ask for all partitions. */
+#define OFFSET_FETCH BROKER_API(offset_fetch, 9, 2, 7)
 
 /* ---- The list */
 
@@ -101,6 +103,23 @@ replog_status group_list_each(struct import *im, group_visit *visit, void *user,
     broker_answer_free(&before.answer);
     broker_answer_free(&after.answer);
     return is_denied ? REPLOG_OK : status;
+}
+
+replog_status group_list_positions(struct import *im, const struct source_group *group,
+                                   bool requires_stable, struct broker_answer *answer,
+                                   struct kafka_offset_fetch_reply *reply, replog_error *err) {
+    const struct kafka_offset_fetch_request request = {.group_id = group->listed->group_id,
+                                                       .require_stable = requires_stable};
+    if (!shares_is_listed(group->listed))
+        return brokers_call(&im->brokers, group->coordinator, OFFSET_FETCH, &request, answer, reply,
+                            err);
+    struct kafka_asked_share_group asked = {.group_id = request.group_id};
+    struct kafka_describe_share_group_offsets_reply found;
+    replog_status status = brokers_call(
+        &im->brokers, group->coordinator, BROKER_API(describe_share_group_offsets, 90, 0, 0),
+        &(struct kafka_describe_share_group_offsets_request){{&asked, 1}}, answer, &found, err);
+    if (status || shares_as_offsets(&found, &answer->arena, reply)) return status;
+    return import_fail(KAFKA_COORDINATOR_NOT_AVAILABLE, group->name.text, err);
 }
 
 /* ---- The topics of a group. Each type has its own request. */
@@ -204,18 +223,12 @@ static replog_status describe_streams(struct question *q, replog_error *err) {
 }
 
 static replog_status describe_shares(struct question *q, replog_error *err) {
-    struct kafka_asked_share_group asked = {.group_id = q->id.name};
-    struct kafka_describe_share_group_offsets_reply reply;
-    replog_status status =
-        ask(q, BROKER_API(describe_share_group_offsets, 90, 0, 0),
-            &(struct kafka_describe_share_group_offsets_request){{&asked, 1}}, &reply, err);
-    if (status) return status;
-    EACH_ITEM (reply.groups, g) {
-        status = check_code(q, g->error_code, err);
-        q->use->is_known = !status && (g->topics.n > 0 || !q->use->is_running);
-        EACH_ITEM (g->topics, t) note_topic(q, t->topic_name);
-    }
-    return status;
+    struct kafka_offset_fetch_reply reply;
+    replog_status status = group_list_positions(q->im, q->group, false, &q->answer, &reply, err);
+    if (status || (status = check_code(q, reply.error_code, err))) return status;
+    q->use->is_known = reply.topics.n > 0;
+    EACH_ITEM (reply.topics, t) note_topic(q, t->name);
+    return REPLOG_OK;
 }
 
 replog_status group_list_describe(struct import *im, const struct source_group *group,
@@ -227,10 +240,10 @@ replog_status group_list_describe(struct import *im, const struct source_group *
         !type.size_bytes || is_word(type, "classic") ? describe_classic
         : is_word(type, "consumer")                  ? describe_consumers
         : is_word(type, "streams")                   ? describe_streams
+        : shares_is_listed(group->listed)            ? describe_shares
                                                      : NULL;
     *use = (struct group_use){.is_running = state.size_bytes && !is_empty, .is_foreign = !describe};
-    if (is_word(type, "share")) describe = describe_shares;
-    if (!describe || (is_empty && !use->is_foreign)) return REPLOG_OK;
+    if (!describe || is_empty) return REPLOG_OK;
     replog_status status = describe(&q, err);
     broker_answer_free(&q.answer);
     /* Kafka does not describe a group that reads a topic which its user may not describe. */

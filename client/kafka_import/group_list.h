@@ -4,9 +4,6 @@
 
 #include "client/kafka_import/import.h"
 
-/* Version 1 cannot ask for all partitions. */
-#define OFFSET_FETCH BROKER_API(offset_fetch, 9, 2, 7)
-
 struct source_group {
     const struct kafka_listed_group *listed;
     struct import_name name;
@@ -16,6 +13,12 @@ typedef replog_status group_visit(void *user, const struct source_group *group, 
 /* Visits each group, or refuses a user from whom Kafka could hide some. That user also needs
  * sight.sees_cluster. UNAVAILABLE: some groups are offline, or have changed their coordinator. */
 replog_status group_list_each(struct import *im, group_visit *visit, void *user, replog_error *err);
+
+/* Asks for all positions of a group: for a share group, its start offsets. The caller checks the
+ * error codes of the reply, and frees the answer. */
+replog_status group_list_positions(struct import *im, const struct source_group *group,
+                                   bool requires_stable, struct broker_answer *answer,
+                                   struct kafka_offset_fetch_reply *reply, replog_error *err);
 
 struct group_use {
     bool is_running; /* it has members */

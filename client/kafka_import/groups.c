@@ -58,7 +58,8 @@ static replog_status check_existing(struct fetch *f, const struct source_group *
     const struct kafka_offset_fetch_request request = {.group_id = g->listed->group_id};
     struct kafka_offset_fetch_reply found;
     bool is_ahead = false, is_behind = false;
-    if (kafka_call_offset_fetch(&f->k, &request, &found)) return error_copy(err, &f->k.err);
+    if (shares_fetch(&f->k, shares_is_listed(g->listed), &request, &found))
+        return error_copy(err, &f->k.err);
     EACH_ITEM (wanted->topics, t)
         EACH_ITEM (t->partitions, p) {
             if (p->committed_offset < 0 || !topic_of(f->im, t, p)) continue;
@@ -82,27 +83,88 @@ static replog_status check_target(struct fetch *f, const struct source_group *g,
         import_refuse(f->im, "group", g->name.text,
                       "the name of a group in replog has 1 to %d bytes, and no NUL: rename it",
                       GROUP_MAX_NAME_BYTES);
-    EACH_ITEM (f->existing.groups, e)
-        if (slice_compare(e->group_id, g->listed->group_id) == 0)
+    EACH_ITEM (f->existing.groups, e) {
+        if (slice_compare(e->group_id, g->listed->group_id) != 0) continue;
+        if (shares_is_listed(e) == shares_is_listed(g->listed))
             return check_existing(f, g, wanted, !slice_is(e->group_state, "Empty"), err);
+        import_refuse(f->im, "group", g->name.text, POSITIONS_OTHER_TYPE);
+        return REPLOG_OK;
+    }
     f->n_new++;
     return REPLOG_OK;
 }
 
 /* ---- In Kafka */
 
+/* Refuses the values that replog would reject, and names the settings that it lacks. */
+static void check_settings(struct fetch *f, const struct source_group *g,
+                           const struct kafka_described_resource *described) {
+    struct share_settings s = share_settings_usual();
+    replog_error why;
+    EACH_ITEM (described->configs, c) {
+        const struct share_setting *row = share_setting_find(c->name);
+        if (c->config_source != SOURCE_GROUP || !c->value.size_bytes) continue;
+        if (!row)
+            import_say(f->im, "shared", g->name.text, "replog lacks its setting %s",
+                       import_name_of(c->name).text);
+        else if (share_settings_set(&s, row, c->value, &why))
+            import_refuse(f->im, "group", g->name.text, "%s: change it in Kafka", why.text);
+    }
+    const char *letters = s.consumer.policy.dead_letter;
+    if (letters[0] && !import_find(f->im, letters) &&
+        catalog_ask(&f->k, letters, &(struct kafka_metadata_topic){0}))
+        import_refuse(f->im, "group", g->name.text,
+                      "replog lacks %s, the topic of its dead letters: import or create it",
+                      letters);
+}
+
+/* Returns the settings of a share group in `packed`, which is in f->k.arena. */
+static replog_status fetch_settings(struct fetch *f, const struct source_group *g,
+                                    struct slice *packed, replog_error *err) {
+    struct kafka_resource asked = {TYPE_GROUP, .resource_name = g->listed->group_id};
+    struct kafka_describe_configs_reply reply = {0};
+    struct broker_answer answer = {0};
+    struct share_values values = {0};
+    replog_status status = brokers_call(
+        &f->im->brokers, g->coordinator, BROKER_API(describe_configs, 32, 1, 4),
+        &(struct kafka_describe_configs_request){.resources = {&asked, 1}}, &answer, &reply, err);
+    const struct kafka_described_resource *r = reply.results.items;
+    if (!status && reply.results.n != 1) {
+        status = import_fail(KAFKA_COORDINATOR_NOT_AVAILABLE, g->name.text, err);
+    } else if (!status && r->error_code == KAFKA_GROUP_AUTHORIZATION_FAILED) {
+        import_refuse(f->im, "group", g->name.text,
+                      "Kafka hides its settings: give Kafka's user DESCRIBE_CONFIGS for it");
+    } else if (!status && r->error_code) {
+        status = import_fail(r->error_code, g->name.text, err);
+    } else if (!status) {
+        check_settings(f, g, r);
+        values = shares_own_values(r);
+        import_say(f->im, "shared", g->name.text,
+                   "Kafka reveals only the start offsets of this share group: later records that "
+                   "it has finished will be delivered again");
+    }
+    if (!status && !(*packed = positions_pack(&values, &f->k.arena)).data)
+        status = error_no_memory(err, "the settings of a group");
+    broker_answer_free(&answer);
+    return status;
+}
+
 static replog_status take_positions(struct fetch *f, const struct source_group *g,
                                     const struct kafka_offset_fetch_reply *reply, bool *has_any,
                                     replog_error *err) {
+    const bool is_shared = shares_is_listed(g->listed);
+    struct slice settings = {0};
     size_t longest = 0;
     EACH_ITEM (reply->topics, t)
         EACH_ITEM (t->partitions, p) {
             struct import_topic *topic = topic_of(f->im, t, p);
             if (topic && p->error_code) return import_fail(p->error_code, g->name.text, err);
             if (!topic || p->committed_offset < 0) continue;
-            const struct position position = {g->listed->group_id, p->metadata,
-                                              (uint64_t)p->partition_index,
-                                              (uint64_t)p->committed_offset};
+            if (is_shared && !settings.data && fetch_settings(f, g, &settings, err))
+                return err->status;
+            const struct position position = {
+                g->listed->group_id, is_shared ? settings : p->metadata,
+                (uint64_t)p->partition_index, (uint64_t)p->committed_offset, is_shared};
             replog_status status = positions_add(&topic->positions, position, err);
             if (status) return status;
             longest = max_u64(longest, kafka_text_length(p->metadata));
@@ -137,12 +199,10 @@ static replog_status judge(struct fetch *f, const struct source_group *g, struct
  * request. */
 static replog_status fetch_positions(struct fetch *f, const struct source_group *g,
                                      struct group_use use, replog_error *err) {
-    const struct kafka_offset_fetch_request request = {
-        .group_id = g->listed->group_id, .require_stable = f->is_last && !use.is_running};
     struct kafka_offset_fetch_reply reply;
     struct broker_answer answer = {0};
     replog_status status =
-        brokers_call(&f->im->brokers, g->coordinator, OFFSET_FETCH, &request, &answer, &reply, err);
+        group_list_positions(f->im, g, f->is_last && !use.is_running, &answer, &reply, err);
     if (!status && reply.error_code == KAFKA_GROUP_AUTHORIZATION_FAILED)
         import_refuse(f->im, "group", g->name.text,
                       "Kafka hides its positions: give Kafka's user DESCRIBE for it");

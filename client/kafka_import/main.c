@@ -42,7 +42,7 @@ static const char help[] =
     "JSON:\n"
     "One object for each finding.\n"
     "  kind           refused, omitted, differs, defaults, withheld, password, unused, running,\n"
-    "                 acl, quota, topic, space, waiting, progress, proved or finished\n"
+    "                 shared, acl, quota, topic, space, waiting, progress, proved or finished\n"
     "  subject, text  what it concerns, and the finding; progress has the next ones instead\n"
     "  lag            the offsets that are left to copy\n"
     "  copied, compared, problems  records since this start, and findings of the kind refused\n"

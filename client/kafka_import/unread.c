@@ -36,15 +36,13 @@ static replog_status take_topic(struct import *im, const struct kafka_committed_
     return status;
 }
 
-/* `finish` refuses a group whose positions Kafka hides. A share group has none. */
+/* `finish` refuses a group whose positions Kafka hides. */
 static replog_status take_group(void *user, const struct source_group *g, replog_error *err) {
     struct import *im = user;
-    const struct kafka_offset_fetch_request request = {.group_id = g->listed->group_id};
     struct kafka_offset_fetch_reply reply;
     struct broker_answer answer = {0};
     if (import_omits(im, "group", g->name.text)) return REPLOG_OK;
-    replog_status status =
-        brokers_call(&im->brokers, g->coordinator, OFFSET_FETCH, &request, &answer, &reply, err);
+    replog_status status = group_list_positions(im, g, false, &answer, &reply, err);
     if (!status && reply.error_code && reply.error_code != KAFKA_GROUP_AUTHORIZATION_FAILED &&
         reply.error_code != KAFKA_GROUP_ID_NOT_FOUND)
         status = import_fail(reply.error_code, g->name.text, err);

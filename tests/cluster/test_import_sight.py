@@ -135,8 +135,7 @@ def test_groups_of_all_types_quotas_and_defaults_are_named(t: Test) -> None:
     def plan_names_all() -> bool:
         sharer.poll(1)
         plan = imp.call("plan", "--topics", "lines")
-        return (sorted(findings(plan, "running")) == ["modern", "words"]
-                and "in lines" in findings(plan, "refused").get("senders", ""))
+        return sorted(findings(plan, "running")) == ["modern", "senders", "words"]
 
     wait(plan_names_all, 180, "the groups in the plan")
     equal(sorted(findings(imp.call("finish", "--topics", "lines").fails(), "refused")),
@@ -162,9 +161,9 @@ def test_groups_of_all_types_quotas_and_defaults_are_named(t: Test) -> None:
     quotas = ["ip=10.0.0.7", "user=ann,client-id=<default>,request_percentage"]
     groups = ["", "chatty", "g" * 300]
     becomes(lambda: sorted(findings(imp.call("plan"), "refused")),
-            sorted([*quotas, *groups, "senders"]), 60, "the refusals of the plan")
+            sorted([*quotas, *groups]), 60, "the refusals of the plan")
     check("request_percentage=1024" in refusals(imp)[quotas[1]], "the value of a quota")
-    names = [*(f"quota:{q}" for q in quotas), *(f"group:{g}" for g in [*groups, "senders"])]
+    names = [*(f"quota:{q}" for q in quotas), *(f"group:{g}" for g in groups)]
     imp.call("finish", *(word for name in names for word in ("--without", name))).ok()
     equal(Group(connect(imp.c), "fine").fetch(), (0, {"lines": (1, "a\0b", 0)}), "the position")
     equal(imp.c.cli("quota", "list").ok().json,

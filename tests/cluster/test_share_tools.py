@@ -1,13 +1,15 @@
 """Tests share groups in `replog group`, on the page, in the metrics, and in copies and imports."""
 
-from harness import becomes, equal
+from harness import becomes, check, equal
 from http_port import details, scrape
-from kafka_clusters import connect, kafka_cluster
+from importing import Import, findings
+from kafka_clusters import bootstrap, connect, kafka_cluster
 from kafka_groups import Group
 from kafka_shares import ACCEPT, RELEASE, Sharer, configure, share_offsets
 from kafka_wire import numbered
 
 START, LIMIT = "share.auto.offset.reset", "share.delivery.count.limit"
+LETTERS = "errors.deadletterqueue.topic.name"
 
 
 def begin(t, *args, **options):
@@ -96,3 +98,47 @@ def test_the_page_and_the_metrics_count_finished_records(t):
     equal(sum("kafka_group_open_records{" in name for name in scrape(c[1])), 1, "the series")
     a.settle([2])  # the start stays, but ReplogKafkaGroupStalled must see progress
     becomes(lambda: figures()["topic_position"], 3, 10, "the position")
+
+
+def test_a_copy_has_the_start_and_the_settings(t):
+    def copy():
+        return new.cli("topic", "copy", "jobs", "--from", old.endpoints)
+
+    old, k, _ = begin(t, name="source")
+    new = kafka_cluster(t)
+    target = connect(new).create("other")
+    new.cli("group", "seek", "g", "--topic", "other", "--to", 0).ok()
+    copy().fails("share group on one side only", "Nothing was copied")
+    new.cli("group", "delete", "g").ok()
+    (b := Sharer(connect(new), "g", "other")).beat()
+    copy().fails("group g: it has members")
+    b.beat(-1)
+    new.cli("group", "set", "g", f"{LIMIT}=9").ok()
+    done = copy().ok()
+    check("finished ones again" in done.text and f"own value of {LIMIT}" in done.text, done.text)
+    equal((share_offsets(target, "g")["jobs", 0], settings(new)),
+          ((1, 5), {START: "earliest", LIMIT: "9"}), "the copied group")
+    new.cli("topic", "copy", "jobs-2", "--from", new.endpoints, "--from-topic", "jobs").ok()
+    equal(list(Sharer(target, "g", "jobs-2").take()), [1, 2, 3, 4, 5], "the deliveries")
+
+
+def test_an_import_has_the_start_and_the_settings(t):
+    def refusal(*options):
+        return findings(imp.call("finish", *options).fails(), "refused")["g"]
+
+    old, k, a = begin(t, name="source")
+    configure(k.create("letters"), "g", {LETTERS: "letters"})
+    new = kafka_cluster(t)
+    imp = Import(t, None, new, "--bootstrap-server", bootstrap(old))
+    check("has members in Kafka" in refusal(), "the refusal of a running group")
+    a.beat(-1)
+    plan = imp.call("plan", "--topics", "jobs").fails()
+    check("dead letters" in findings(plan, "refused")["g"], "the refusal of a missing topic")
+    target = connect(new).create("other")
+    new.cli("group", "seek", "g", "--topic", "other", "--to", 0).ok()
+    check("on one side only" in refusal(), "the refusal of another type")
+    new.cli("group", "delete", "g").ok()
+    check("delivered again" in findings(imp.call("finish").ok(), "shared")["g"], "the notice")
+    equal((share_offsets(target, "g"), settings(new)), ({("jobs", 0): (1, 5)}, settings(old)),
+          "the imported group")
+    equal(list(Sharer(target, "g", "jobs").take()), [1, 2, 3, 4, 5], "the deliveries")

@@ -18,10 +18,10 @@ replog_status copy_groups_fetch(struct copy *c, struct positions *all, const cha
     return error_set(&c->err, c->err.status, "%.470s. --no-groups omits the groups", c->err.text);
 }
 
-static bool has_position(const struct positions *all, struct slice group) {
+static const struct position *find_position(const struct positions *all, struct slice group) {
     for (size_t i = 0; i < all->n; i++)
-        if (slice_compare(all->items[i].group, group) == 0) return true;
-    return false;
+        if (slice_compare(all->items[i].group, group) == 0) return &all->items[i];
+    return NULL;
 }
 
 replog_status copy_groups_check(struct copy *c, const struct positions *all) {
@@ -34,15 +34,15 @@ replog_status copy_groups_check(struct copy *c, const struct positions *all) {
     if (status) c->err = k.err;
     for (size_t i = 0; !status && i < listed.groups.n; i++) {
         const struct kafka_listed_group *g = &listed.groups.items[i];
-        if (slice_compare(g->group_state, slice_of_text("Empty")) == 0 ||
-            !has_position(all, g->group_id))
-            continue;
+        const struct position *p = find_position(all, g->group_id);
+        const bool differs = p && p->is_shared != shares_is_listed(g);
+        if (!p || (!differs && slice_is(g->group_state, "Empty"))) continue;
         char name[NAME_BYTES], visible[NAME_BYTES];
         (void)snprintf(name, sizeof name, "%.*s", (int)g->group_id.size_bytes,
                        (const char *)g->group_id.data);
         visible_copy(visible, sizeof visible, name);
-        status = error_set(&c->err, REPLOG_FAILED_PRECONDITION, "group %s: " KAFKA_CALL_RUNNING,
-                           visible);
+        status = error_set(&c->err, REPLOG_FAILED_PRECONDITION, "group %s: %s", visible,
+                           differs ? POSITIONS_OTHER_TYPE : KAFKA_CALL_RUNNING);
     }
     kafka_arena_free(&k.arena);
     return status ? explain(c, "target", "Nothing was copied: --no-groups omits the groups")
@@ -73,6 +73,11 @@ replog_status copy_groups_commit(struct copy *c, struct positions *all, const ch
             "replog: warning: %" PRIu64
             " offsets of groups were further on than in the source, and have stayed: see 'replog group describe'\n",
             all->n_ahead);
+    bool has_shares = false;
+    for (size_t i = 0; i < all->n; i++) has_shares |= all->items[i].is_shared;
+    if (has_shares && !status)
+        fprintf(stderr, "replog: warning: share groups go on at their first unfinished records, "
+                        "so they get later finished ones again\n");
     if (!status) return REPLOG_OK;
     return explain(
         c, "target",

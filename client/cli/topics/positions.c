@@ -37,6 +37,19 @@ replog_status positions_add(struct positions *all, struct position p, replog_err
     return REPLOG_OK;
 }
 
+/* Each value follows one byte with its size. A longer one than a setting permits is cut. */
+struct slice positions_pack(const struct share_values *values, struct kafka_arena *arena) {
+    uint8_t bytes[SHARE_SETTINGS * SHARE_VALUE_BYTES];
+    size_t n = 0;
+    for (size_t i = 0; i < SHARE_SETTINGS; i++) {
+        const uint8_t size = bytes[n++] = (uint8_t)min_u64(values->of[i].size_bytes, UINT8_MAX);
+        if (size) memcpy(bytes + n, values->of[i].data, size);
+        n += size;
+    }
+    uint8_t *copy = kafka_allocate(arena, n, 1);
+    return copy ? (struct slice){memcpy(copy, bytes, n), n} : (struct slice){0};
+}
+
 /* The calls about one group. */
 struct group_caller {
     struct kafka_caller k;
@@ -61,17 +74,23 @@ static replog_status close_group(struct group_caller *g, replog_status status, r
 /* ---- Fetching */
 
 static replog_status fetch_group(struct positions *all, struct kafka_caller *k, struct slice group,
-                                 const char *topic) {
+                                 bool is_shared, const char *topic) {
     struct kafka_offset_fetch_reply reply;
-    if (kafka_call_offset_fetch(k, &(struct kafka_offset_fetch_request){.group_id = group}, &reply))
+    struct share_values values;
+    struct slice settings = {0};
+    if (shares_fetch(k, is_shared, &(struct kafka_offset_fetch_request){.group_id = group}, &reply))
         return k->err.status;
     for (size_t i = 0; i < reply.topics.n; i++) {
         const struct kafka_committed_topic *t = &reply.topics.items[i];
         if (slice_compare(t->name, slice_of_text(topic)) != 0) continue;
+        if (is_shared && shares_ask_values(k, group, &values)) return k->err.status;
+        if (is_shared && !(settings = positions_pack(&values, &k->arena)).data)
+            return error_no_memory(&k->err, "the settings of a group");
         for (size_t n = 0; n < t->partitions.n; n++) {
             const struct kafka_committed_partition *p = &t->partitions.items[n];
-            const struct position found = {group, p->metadata, (uint64_t)p->partition_index,
-                                           (uint64_t)p->committed_offset};
+            const struct position found = {group, is_shared ? settings : p->metadata,
+                                           (uint64_t)p->partition_index,
+                                           (uint64_t)p->committed_offset, is_shared};
             if (p->committed_offset >= 0 && positions_add(all, found, &k->err))
                 return k->err.status;
         }
@@ -90,8 +109,9 @@ replog_status positions_fetch(struct positions *all, replog_client *client, uint
     for (size_t i = 0; !status && i < listed.groups.n; i++) {
         struct group_caller g;
         const struct slice group = listed.groups.items[i].group_id;
+        const bool is_shared = shares_is_listed(&listed.groups.items[i]);
         open_group(&g, client, timeout_ms, group);
-        status = close_group(&g, fetch_group(all, &g.k, group, topic), err);
+        status = close_group(&g, fetch_group(all, &g.k, group, is_shared, topic), err);
     }
     kafka_arena_free(&k.arena);
     return status;
@@ -111,11 +131,27 @@ static const struct kafka_committed_partition *read_back(struct kafka_caller *k,
     }
     for (size_t i = 0; i < n; i++)
         topic.partitions.items[i].partition_index = (int64_t)p[i].partition;
-    if (kafka_call_offset_fetch(k, &request, &reply)) return NULL;
+    if (shares_fetch(k, p->is_shared, &request, &reply)) return NULL;
     if (reply.topics.n == 1 && reply.topics.items->partitions.n == n)
         return reply.topics.items->partitions.items;
     (void)kafka_call_fail(k, REPLOG_INTERNAL, KAFKA_CALL_MALFORMED);
     return NULL;
+}
+
+static replog_status add_settings(struct kafka_caller *k, const struct position *p) {
+    struct share_values present, missing = {0};
+    const uint8_t *at = p->metadata.data;
+    if (p->metadata.size_bytes == SHARE_SETTINGS) return REPLOG_OK; /* all values are empty */
+    if (shares_ask_values(k, p->group, &present)) return k->err.status;
+    for (size_t i = 0; i < SHARE_SETTINGS; i++, at += 1 + *at) {
+        const struct slice value = {at + 1, *at};
+        if (*at && !present.of[i].data)
+            missing.of[i] = value;
+        else if (*at && slice_compare(value, present.of[i]) != 0)
+            fprintf(stderr, "replog: warning: group %s keeps its own value of %s in the target\n",
+                    k->name, share_setting_rows[i].name);
+    }
+    return shares_set_values(k, p->group, &missing);
 }
 
 static replog_status commit_group(struct positions *all, struct kafka_caller *k, const char *name,
@@ -124,7 +160,7 @@ static replog_status commit_group(struct positions *all, struct kafka_caller *k,
     const struct kafka_offset_commit_request request = {
         p->group, .generation_id_or_member_epoch = -1, .topics = {&topic, 1}};
     const struct kafka_committed_partition *found = read_back(k, name, p, n);
-    if (!found) return k->err.status;
+    if (!found || (p->is_shared && add_settings(k, p))) return k->err.status;
     if (!KAFKA_FILL(&k->arena, topic.partitions, n)) return error_no_memory(&k->err, "a request");
     topic.partitions.n = 0;
     for (size_t i = 0; i < n; i++) {
@@ -134,8 +170,7 @@ static replog_status commit_group(struct positions *all, struct kafka_caller *k,
             (int64_t)p[i].partition, (int64_t)p[i].offset, -1, .committed_metadata = p[i].metadata};
     }
     if (!topic.partitions.n) return REPLOG_OK;
-    if (kafka_call_offset_commit(k, &request, &(struct kafka_offset_commit_reply){0}) ||
-        !(found = read_back(k, name, p, n)))
+    if (shares_commit(k, p->is_shared, &request) || !(found = read_back(k, name, p, n)))
         return k->err.status;
     for (size_t i = 0; i < n; i++)
         if (found[i].committed_offset < (int64_t)p[i].offset)
