@@ -14,7 +14,7 @@ from kafka_wire import WAIT_S, Record, batch
 from model import DAY_MS, SOON_S, Log
 from named_logs import Logs
 from rows import records
-from running import Worker, append
+from running import Sharer, Worker, append
 from stage import refused, replog
 from stock_grpc import fails
 
@@ -192,6 +192,7 @@ def all_groups_begin_again(row, rows):
     for other in rows:
         for log in other.logs:
             log.commits.clear()
+            log.opened, log.unfinished = None, []
     for member in filter(None, (other.member for other in rows)):
         member.catch_up()
 
@@ -224,8 +225,9 @@ def as_copied(log):
 
 
 def expect_copy(row, twins):
-    """A copy has new seqs and append times."""
+    """A copy has new seqs and append times, and only the start of a share group."""
     twins[row].expect([dataclasses.replace(log, stamps={}, returned=[], undecided=[],
+                                           opened=log.share_start(), unfinished=[],
                                            records=as_copied(log)) for log in row.logs])
 
 
@@ -422,6 +424,9 @@ def page_has_its_lags(row, node):
     partitions = {x.partition: (x.start, x.end, x.end - min(
         *x.commits.values(), *x.positions.values(), *x.pending)) for x in logs}
     groups = {name: sum(x.end - x.commits[name] for x in logs) for name in row.log.commits}
+    if row.log.opened is not None:
+        groups[Sharer.NAME] = lag = len(row.log.unshared())
+        partitions[0] = (*partitions[0][:2], max(partitions[0][2], lag))
     becomes(shown, (partitions, groups, len(row.log.timers)), SOON_S, "the topic on the page")
 
 

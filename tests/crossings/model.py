@@ -46,6 +46,8 @@ class Log:
     deleted: int = 0  # the records before it were dropped before the compaction began
     positions: dict = empty(dict)  # of consumers
     commits: dict = empty(dict)  # of groups
+    opened: int | None = None  # the first record that the share group has not got; None: no start
+    unfinished: list = empty(list)  # before it: one that the group has released, and one it holds
     pending: list = empty(list)  # jobs that wait for their next attempt
     returned: list = empty(list)  # the offset and seq of jobs that were dead letters
     timers: list = empty(list)  # the kind and key of each
@@ -98,6 +100,14 @@ class Log:
         self.first = min([offset, *self.pending, *self.undecided])
         if not self.is_compacted:
             self.start = max(self.start, self.first)
+
+    def unshared(self):
+        """Returns the offsets that the share group has yet to finish."""
+        return [*(offset for offset in self.unfinished if offset >= self.start),
+                *range(max(self.opened or 0, self.start), self.end)]
+
+    def share_start(self):
+        return None if self.opened is None else min(self.unshared(), default=self.end)
 
     def seq(self, offset):
         return self.stamps[offset][0]

@@ -6,6 +6,7 @@ import admin_cells
 import cells
 from harness import equal
 from kafka_groups import Group
+from kafka_shares import share_offsets
 from kafka_wire import PAST, Record
 from stage import refused, replog
 from topic_commands import bytes_of, consume, produce_lines
@@ -84,6 +85,8 @@ def stop_for_import(row):
         admin_cells.stop_member(row)
     if row.name == "open":
         row.commit()
+    if row.name == "share":
+        row.sharer.leave()
     if row.name == "groups":
         row.consumer.k = row.classic.k = row.stage.kafka()
         equal(row.classic.leave(), 0, "the departure of the classic member")
@@ -107,6 +110,9 @@ def imported(row, target):
         equal({name: place[0] for name, place in Group(k, group).fetch()[1].items()},
               {log.name: log.commits[group] for log in row.partitions if group in log.commits},
               f"the imported offsets of {group}")
+    if (start := row.log.share_start()) is not None:
+        equal(share_offsets(k, row.sharer.NAME), {(row.topic, 0): (start, row.log.end - start)},
+              "the imported share group")
     row.check_settings(k)
     equal(target.cli("acl", "list", row.name).ok().json, getattr(row, "acls", []), "the ACLs")
 

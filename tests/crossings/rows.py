@@ -13,10 +13,11 @@ from kafka_consumers import Consumer, settle
 from kafka_epochs import epoch_end, leader_epoch
 from kafka_groups import UNKNOWN_MEMBER, Group, subscription
 from kafka_messages import call
+from kafka_shares import share_offsets
 from kafka_transactions import PRODUCER_FENCED, UNKNOWN_ID
 from kafka_wire import PAST, Record
 from model import DAY_MS, SOON_S, Log
-from running import Follower, Member, Producer, Transaction, Worker, append
+from running import Follower, Member, Producer, Sharer, Transaction, Worker, append
 from stage import replog
 
 HOUR_MS = 3_600_000
@@ -534,5 +535,44 @@ class Quota(Row):
         equal(self.stage.cli("quota", "list").ok().json, self.quotas, "the quotas")
 
 
+class Share(Row):
+    """A share group has accepted, released and open records. A copy has only its start."""
+
+    name, LEVEL = "share", 17
+    LOGS = [Log("tasks", retain_ms=3 * DAY_MS)]
+    OWN = {"share.auto.offset.reset": "earliest", "share.record.lock.duration.ms": "10000",
+           "share.delivery.count.limit": "100", "share.session.timeout.ms": str(HOUR_MS)}
+    sharer = None
+
+    def start(self):
+        if self.log.opened is None:
+            self.stage.cli("group", "set", Sharer.NAME, *map("=".join, self.OWN.items())).ok()
+        self.sharer = self.sharer or Sharer(self.stage, self.log)
+        super().start()
+
+    def write(self):
+        """No key repeats, so compaction removes no record."""
+        for write in functools.partial(append, self.client), self.producer.write:
+            write(self.log, records(*(f"task-{next(_numbers)}" for _ in range(2))))
+
+    def read(self):
+        super().read()
+        self.sharer.catch_up()
+
+    def check(self):
+        super().check()
+        log = self.log
+        if log.opened is None or min(log.unfinished, default=log.start) < log.start:
+            return  # a dropped record counts until its lock ends
+        wanted = log.share_start(), len(log.unshared())
+        becomes(lambda: share_offsets(self.stage.kafka(), Sharer.NAME).get((self.topic, 0)), wanted,
+                SOON_S, "the start and the lag of the share group")
+        shown = self.stage.cli("group", "show", Sharer.NAME).ok().json
+        (p,) = [x for x in shown if x.get("log") == log.name]
+        equal((p["offset"], p["lag"], p["open"], p["failing"] > 0),
+              (*wanted, len(log.unfinished), bool(log.unfinished)), "`group show` of its partition")
+        equal({x["setting"]: x["value"] for x in shown if "setting" in x}, self.OWN, "its settings")
+
+
 ROWS = [Default, Keyed, Keyless, Topic, Packed, Compressed, Compacted, Viewless, Large, Committed,
-        Aborted, Open, Queue, Timers, Groups, User, Quota]
+        Aborted, Open, Queue, Timers, Groups, User, Quota, Share]

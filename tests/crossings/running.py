@@ -1,12 +1,15 @@
 """The clients that keep running during an operation. Writers add their records to the model.
 `catch_up` of a reader checks that it gets exactly the records after its position in the model."""
 
+import contextlib
 import importlib.util
 import logging
 
+import kafka_shares
 import kafka_transactions
 from harness import Loss, becomes, check, equal, needs, sound, wait
 from kafka_clusters import bootstrap
+from kafka_messages import call
 from kafka_wire import WAIT_S, Record, dotted
 from model import equal_records, fields_of
 from stage import replog
@@ -137,6 +140,74 @@ class Transaction:
         self.repeat(self.producer.try_end, commits)
         for log in self.logs:
             log.decide(commits)
+
+
+class Sharer:
+    """The member of a share group, on the wire. Each round finishes all records but two of the last
+    three. It releases the first of these, and holds the second."""
+
+    NAME = "sharers"
+
+    def __init__(self, stage, log):
+        self.stage, self.log, self.wire, self.held = stage, log, None, set()
+
+    def connect(self):
+        self.wire, self.held = None, set()
+        wire = kafka_shares.Sharer(self.stage.kafka(), self.NAME, self.log.topic)
+        wire.id = "the-member"
+        self.wire = None if wire.beat().error_code else wire
+
+    def leave(self):
+        self.connect()
+        equal(self.wire.beat(-1).error_code, 0, "the departure from the share group")
+        self.wire = None
+
+    def fetch(self, todo, seen):
+        reply = self.wire.begin_fetch(max_wait_ms=50)()
+        if reply.error_code or any(p.error_code for t in reply.responses for p in t.partitions):
+            return False
+        for offset in self.wire.deliveries(reply):
+            sound(offset in todo, f"the share group gets the finished record {offset}")
+            equal(self.wire.records[0, offset].value, self.log.records[offset].value, "the value")
+            self.held.add(offset)
+            seen.add(offset)
+        return True
+
+    def settle(self, offsets, kind):
+        self.held -= offsets
+        return not offsets or not self.wire.acknowledge(dict.fromkeys(offsets, kind))
+
+    def lag(self):
+        found = call(self.wire.k, "DescribeShareGroupOffsets", 1, groups=[{"group_id": self.NAME}])
+        return [p.lag for t in found.groups[0].topics for p in t.partitions][:1]
+
+    def catch_up(self):
+        def step():
+            """Returns None after an error. A lost reply leaves a record's fate to the lag."""
+            if not (self.wire and self.fetch(todo, seen)):
+                return None
+            if not self.settle(accepted := self.held - {*kept}, kafka_shares.ACCEPT):
+                return None
+            todo.difference_update(accepted)
+            if self.lag() != [len(kept)] or not self.held.issuperset(kept):
+                return False
+            return self.settle({*kept[:1]}, kafka_shares.RELEASE) or None
+
+        def is_done():
+            with contextlib.suppress(OSError):
+                if (result := step()) is not None:
+                    return result
+            with contextlib.suppress(OSError):
+                self.connect()
+            return False
+
+        log, seen = self.log, set()
+        new = range(max(log.opened or 0, log.start), log.end)
+        if new:
+            todo, kept = {*log.unfinished, *new}, list(new[-3:-1])
+            wait(is_done, 30, "the share group finishes its records", 0)
+            equal({*log.unfinished[:1], *new} - seen - {*range(log.start)}, set(), "lost records")
+            log.opened, log.unfinished = log.end, kept
 
 
 # ---- librdkafka
