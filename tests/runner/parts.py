@@ -374,8 +374,10 @@ PARTS = {
     "sim-and-wal": ctest("the simulator, and some unit tests that unit-asan leaves out", "release",
                          "-R", exactly(["sim_transactions", *WITHOUT_ASAN])),
     "cluster": pytest("cluster tests", "cluster", 4, "-m", "not long"),
-    "java": pytest("Kafka's Java client", "cluster", 1, tests=[
-        "kafka_running.java_writes_and_reads_through_a_change_of_leader"]),
+    "java": pytest("Kafka's Java client, and three share consumers", "cluster", 1, tests=[
+        "kafka_running.java_writes_and_reads_through_a_change_of_leader",
+        *(f"kafka_share_clients.records_are_accepted_released_and_rejected[{kind}]"
+          for kind in ("Java", "librdkafka", "franz-go"))]),
     "first-pip": pytest("some tests of the part pip", "cluster", 2,
                         tests=FIRST_WITH_PIP).around(with_pip),
     "crossings": pytest("each kind of data through some operations", "crossings", 3,
