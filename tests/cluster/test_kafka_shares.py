@@ -204,6 +204,18 @@ def test_a_failover_keeps_acceptances_counts_and_members(t):
     equal(a.take(), {0: 2, 2: 1}, "the unfinished records")
 
 
+def test_java_gets_no_lost_broker_once_there_is_a_new_leader(t):
+    """Its share consumer would keep fetching from that broker."""
+    c = kafka_cluster(t, 3)
+    (old := c.leader()).kill()
+    for node in c.others(old):
+        call(k := Connection(node.kafka_port), "ApiVersions", 3,
+             client_software_name="apache-kafka-java", client_software_version="4")
+        reply = wait(lambda: (m := call(k, "Metadata", 12, topics=[])).controller_id
+                     not in (-1, old.id) and m, 20, "a new leader")
+        equal({b.node_id for b in reply.brokers}, {n.id for n in c.others(old)}, "the brokers")
+
+
 def test_members_get_all_partitions_and_groups_have_one_type(t):
     def assigned(reply):
         return [p for t in reply.assignment.topic_partitions for p in t.partitions]

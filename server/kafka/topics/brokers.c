@@ -53,6 +53,8 @@ static void add_member(struct request *r, struct brokers *m, const struct replic
     if ((listed && config_votes(listed)) || member->incarnation == view->leader_incarnation)
         add_voter(m, id, serves);
     if (!serves && (member->online || member->silence_ms >= STAYS_LISTED_MS)) return;
+    /* Java's share consumer stays with a former leader for as long as that is a broker. */
+    if (!serves && r->c->is_java && m->leader >= 0) return;
     if (!brokers_find_address(r, member->incarnation, host, &port)) return;
     const struct site site = replica_site(r->s->replica, member->incarnation);
     struct slice rack = site.rack[0] ? request_text(r, "%s", site.rack) : (struct slice){0};
