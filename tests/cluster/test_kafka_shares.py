@@ -2,7 +2,7 @@
 
 import time
 
-from harness import becomes, check, equal, wait
+from harness import becomes, check, equal, paused, wait
 from kafka_clusters import connect, kafka_cluster
 from kafka_codecs import LZ4
 from kafka_messages import call
@@ -117,6 +117,7 @@ def test_aborted_dropped_and_compacted_records(t):
     equal((producer.try_init(), producer.try_produce("jobs", [Record(b"k", b"aborted")])), (0, 0),
           "the errors of the transaction")
     write(k, 3, 1)
+    becomes(lambda: len(k.read("jobs")), 4, 10, "the records in the store")
     equal(Sharer(connect(c), "dirty", "jobs").take(), once(0, 1, 2, 3), "uncommitted records")
     equal(a.take(), once(0, 1), "the records before the transaction")
     equal((producer.try_end(False), a.take()), (0, once(3)), "the records after its abort")
@@ -202,6 +203,17 @@ def test_a_failover_keeps_acceptances_counts_and_members(t):
     equal(a.acknowledge({2: ACCEPT}), SESSION_NOT_FOUND, "the old session")
     a.epoch = 0
     equal(a.take(), {0: 2, 2: 1}, "the unfinished records")
+
+
+def test_a_leader_without_a_majority_delivers_nothing(t):
+    """A fetch with acknowledgements needs no read index, unless they leave nothing to commit."""
+    c, _, a, b = begin(t, 9, size=3)
+    followers, limit = c.others(c.leader()), {"max_records": 1, "share_acquire_mode": 1}
+    equal((a.take(**limit), b.take(**limit)), (once(0), once(1)), "the first deliveries")
+    with paused(followers):
+        replies = [each.begin_fetch({0: ACCEPT}, **limit) for each in (b, a)]
+        for p in (receive().responses[0].partitions[0] for receive in replies):
+            equal((p.acknowledge_error_code, p.acquired_records), (NOT_LEADER, []), "an answer")
 
 
 def test_java_gets_no_lost_broker_once_there_is_a_new_leader(t):

@@ -57,6 +57,7 @@ struct group_request {
     struct group_waiter waiter; /* must be the first field */
     LIST_ENTRY(group_request) link;
     bool is_listed, is_served;
+    bool is_paused; /* `serve` continues only at needed_bytes */
     struct request *r;
     const struct group_handler *handler;
     uint64_t epoch;        /* the coordinator's epoch at the first `serve`; 0: none yet */
@@ -357,7 +358,8 @@ static enum step advance_locked(struct coordinator *k, struct group_request *q, 
     if (!q->epoch && writes && !q->handler->may_end_txn && journal_is_behind(journal))
         return refuse(q, KAFKA_COORDINATOR_LOADING);
     q->epoch = k->epoch;
-    if (!q->is_served) {
+    q->is_paused &= journal->committed_bytes < q->needed_bytes;
+    if (!q->is_served && !q->is_paused) {
         if (q->handler->as_shared && share_table_find(&k->tables->shares, r->group)) {
             request_log_refusal(r, NULL,
                                 "this is a share group: give the consumers another group.id");
@@ -418,6 +420,12 @@ enum step coordinator_serve_group(struct request *r, struct slice group,
     if (!error) return coordinator_serve(r, handler);
     handler->refuse(r, error);
     return STEP_DONE;
+}
+
+enum step coordinator_resume_committed(struct request *r) {
+    r->group_request->is_paused = true;
+    r->group_request->until_ms = r->c->now_ms + QUESTION_MS;
+    return coordinator_resume(r);
 }
 
 enum step coordinator_resume(struct request *r) {

@@ -48,6 +48,8 @@ enum step coordinator_serve_group(struct request *r, struct slice group,
                                   enum acl_operation operation,
                                   const struct group_handler *handler);
 enum step coordinator_resume(struct request *r);
+/* Resumes after the commit of the records that coordinator_await has named. For `serve`. */
+enum step coordinator_resume_committed(struct request *r);
 /* Takes a read index, and then resumes. For `serve`, before an answer that no commit confirms. */
 enum step coordinator_confirm(struct request *r);
 /* Returns the state of the replica. For `serve`. */

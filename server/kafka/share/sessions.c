@@ -125,8 +125,11 @@ static enum step look_up(struct request *r) {
     topics_release(r->topics); /* a fetch may wait long */
     r->topics = NULL;
     r->on_index = take_settings;
-    return partitions_index(r, x->fetch.list, x->taker.n_left ? INDEX_WATCHES : 0,
-                            coordinator_resume);
+    unsigned flags = x->taker.n_left ? INDEX_WATCHES : 0;
+    for (size_t i = 0; i < x->n_places && !x->in.is_renew_ack; i++)
+        if (sharing_acknowledges(&x->places[i]) && x->in.share_session_epoch != CLOSES)
+            flags |= INDEX_RECENT;
+    return partitions_index(r, x->fetch.list, flags, coordinator_resume);
 }
 
 static enum step find_topics(struct request *r) {
@@ -170,6 +173,21 @@ static enum step advance_session(struct request *r, struct tables *all) {
     return request_continue(r, find_topics);
 }
 
+/* A commit proves that this member still leads, so a recent index is enough before it. Leases
+ * follow the commit. Earlier ones would occupy locks meanwhile, and miss the newest records. */
+static enum step acknowledge(struct request *r, struct share_table *t, struct share_group *g) {
+    struct sharing *x = r->state;
+    const uint64_t mark = journal_mark(t->journal);
+    share_group_configure(g, &x->settings);
+    acknowledgements_apply(r, t, g);
+    x->phase = SHARING_LOOKS;
+    if (x->in.share_session_epoch == CLOSES) share_table_close(t, g, x->in.member_id, r->c->now_ms);
+    if (journal_mark(t->journal) > mark)
+        return x->taker.n_left ? coordinator_resume_committed(r) : STEP_DONE;
+    if (r->has_recent_index) return coordinator_confirm(r);
+    return x->taker.n_left ? deliveries_advance(r, t, g) : STEP_DONE;
+}
+
 static enum step serve(struct request *r, struct tables *all) {
     struct sharing *x = r->state;
     struct share_table *t = &all->shares;
@@ -184,14 +202,9 @@ static enum step serve(struct request *r, struct tables *all) {
     const struct share_session *session = g ? share_table_session(g, x->in.member_id) : NULL;
     if (!session || session->token != x->taker.token)
         return fail(r, KAFKA_SHARE_SESSION_NOT_FOUND, NULL);
-    if (x->phase == SHARING_ACKNOWLEDGES) {
-        share_group_configure(g, &x->settings);
-        acknowledgements_apply(r, t, g);
-        x->phase = SHARING_LOOKS;
-        if (x->in.share_session_epoch == CLOSES)
-            share_table_close(t, g, x->in.member_id, r->c->now_ms);
-        if (!x->taker.n_left) return STEP_DONE;
-    } else if (x->phase == SHARING_LOOKS) { /* the request has waited */
+    if (x->phase == SHARING_ACKNOWLEDGES) return acknowledge(r, t, g);
+    if (x->phase == SHARING_LOOKS) { /* the request has waited */
+        if (!x->taker.n_left && !x->taker.n_taken) return STEP_DONE;
         const enum kafka_error error = coordinator_permit(r, x->in.group_id, ACL_READ);
         if (error) return fail(r, error, NULL);
     }

@@ -2,9 +2,9 @@
  *
  * 1. Under the coordinator's lock, the request advances its session, and copies its partitions.
  * 2. A read index gives their bounds, and the settings of the group.
- * 3. Under the lock, it applies its acknowledgements (acknowledgements.c).
- * 4. It leases records (deliveries.c). It leaves the lock for each read, and waits if it finds none.
- * 5. The reply waits for the commit of the acknowledgements. Leases need no commit. */
+ * 3. Under the lock, it applies its acknowledgements (acknowledgements.c). It awaits their commit.
+ * 4. It leases records (deliveries.c), which needs no commit. It leaves the lock for each read, and
+ *    waits if it finds no record. */
 #ifndef SERVER_KAFKA_SHARE_SHARING_H
 #define SERVER_KAFKA_SHARE_SHARING_H
 
