@@ -119,7 +119,7 @@ struct share_pair *share_table_place(struct share_table *t, struct share_group *
                                      uint64_t log_id, uint64_t offset);
 /* Returns false if the group has no queue for that log. */
 bool share_table_forget(struct share_table *t, struct share_group *g, uint64_t log_id);
-/* Must follow each use of a queue. Stores its changes, and wakes the requests that need them. */
+/* Stores the changes of a queue, and wakes the requests that need them. Must follow each use. */
 void share_table_note(struct share_table *t, struct share_pair *pair);
 
 /* ---- Sessions */

@@ -1,5 +1,5 @@
-/* Passes over the partitions of a ShareFetch, and reads each one at most once with success. Only one
- * request reads for a queue at a time, so that its consumers do not read the same records. */
+/* Passes over the partitions of a ShareFetch, and reads each one at most once with success. Only
+ * one request reads for a queue at a time, so that its consumers do not read the same records. */
 #include "base/clock.h"
 #include "base/hash.h"
 #include "kafka/batches/fetched.h"
@@ -84,7 +84,7 @@ static enum step read_span(struct request *r) {
     return r->c->is_over || r->arena.failed ? STEP_DONE : coordinator_resume(r);
 }
 
-/* Finds the start for by_duration. A search that outlasts max_wait_ms goes on, or none would end. */
+/* Finds the start for by_duration. A search may outlast max_wait_ms, or none would end. */
 static enum step search_start(struct request *r) {
     struct sharing *x = r->state;
     const enum read_result result =

@@ -154,7 +154,7 @@ static replog_status read_block(struct share_letters *l, struct read_source *s, 
     return status ? status : error_set(&l->error, REPLOG_ABORTED, "the record is not at hand yet");
 }
 
-/* Adds the first letter, and the further ones of its block. A dropped record leaves only headers. */
+/* Adds the first letter, and the further ones of its block. A dropped record has no copy. */
 static replog_status add_copies(struct share_letters *l, struct read_source *s) {
     struct source_block block = {0};
     replog_record record;

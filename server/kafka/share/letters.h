@@ -9,7 +9,7 @@
 struct share_letters *share_letters_new(struct kafka_port *port);
 /* Follows the end of the replica. Ignores NULL. */
 void share_letters_free(struct share_letters *l);
-/* Call it while the port has has_letters. Does not wait. */
+/* Starts the work that is due, without waiting. Call it while the port has has_letters. */
 void share_letters_tick(struct share_letters *l, uint64_t now_ms);
 
 #endif

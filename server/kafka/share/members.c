@@ -1,5 +1,5 @@
-/* ShareGroupHeartbeat and ShareGroupDescribe. One leader has all partitions, so each member gets all
- * partitions of its topics, and no member's assignment depends on another one. */
+/* ShareGroupHeartbeat and ShareGroupDescribe. One leader has all partitions, so each member gets
+ * all partitions of its topics, and no member's assignment depends on another one. */
 #include "access/group_settings.h"
 #include "base/hash.h"
 #include "kafka/text.h"
