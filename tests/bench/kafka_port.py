@@ -19,6 +19,7 @@ from typing import NamedTuple
 import install
 import kafka_costs as costs
 import kafka_logins as logins
+import kafka_queues as shares
 import kafka_txns as txns
 import systems
 from brokers import (CODECS, GROUP, Kafka, KafkaFsync, Released, Replog, SecuredKafka,
@@ -29,6 +30,7 @@ from processes import Failed
 
 sys.path.append(str(install.ROOT / "tests/kafka"))
 import clients  # noqa: E402
+from sharing import SHARERS  # noqa: E402
 
 TABLE = "kafka"
 PEERS = FSYNC, NO_FSYNC, OLD = KafkaFsync.title, Kafka.title, Released.title
@@ -234,6 +236,35 @@ def group_pause_once(s: systems.Peer) -> Iterator[tuple[str, float]]:
     for name in PROGRAMS:
         if isinstance(s, Replog) and max(times_ms(name, "assigned")) > killed_ms:
             raise Failed(f"the group of {name} has rebalanced after the kill")
+        yield name, max(b - a for a, b in itertools.pairwise(times_ms(name)) if b > killed_ms)
+
+
+def share_pause_once(s: systems.Peer) -> Iterator[tuple[str, float]]:
+    """Each client is a share group. Yields its longest time between two confirmed acceptances."""
+    def times_ms(name: str) -> list[int]:
+        return [int(line.split()[-1]) for line in printed(s, name) if line.startswith("confirmed")]
+
+    def accept(more_s: float) -> float:
+        """Returns the time of its end, which is more_s from now at the earliest."""
+        at_ms = 1000 * (time.time() + more_s)
+        group.wait_for("an acceptance of each group", lambda: all(
+            max(times_ms(name), default=0) > at_ms for name in SHARERS), 120)
+        return 1000 * time.time()
+
+    new_topic(s)
+    group, leader, topic = s.members.group, s.leader(), s.first_log()
+    running = [group.start(name, [*program(), s.endpoints(), f"{topic}-{name}", topic, "explicit"],
+                           subprocess.PIPE) for name, program in SHARERS.items()]
+    running.append(group.start("feed", s.command("--rate", 100, "--size", 100, "--keyed",
+                                                 "--failover", "--seconds", 600)))
+    accept(0)
+    killed_ms = accept(2)
+    s.members.kill(leader)
+    accept(1)
+    accept(3)
+    group.stop(*running)
+    s.members.start_node(leader)
+    for name in SHARERS:
         yield name, max(b - a for a, b in itertools.pairwise(times_ms(name)) if b > killed_ms)
 
 
@@ -467,6 +498,13 @@ ROWS = {
         Goal(limit, is_upper=True, parts=(f"{what} in quarter 4",), base=f"{what} in quarter 2")
         for what, limit in (("memory", 1.2), ("disk", 1.2), ("failover", 2))),
         tuple(txns.GROWTH), is_default=False, kinds=ALONE),
+    **{f"shares-{n}": Row(f"16 share consumers accept records, {n} partition{'s' * (n > 1)}", "/s",
+                          partial(shares.backlog, n), (Goal(2, NO_FSYNC),), kinds=PAIR)
+       for n in (1, 100)},
+    "share-latency": Row("p99 from producer to share consumer at 1,000 records a second", " ms",
+                         shares.latency, (Goal(0.5, NO_FSYNC, is_upper=True),), kinds=PAIR),
+    "idle-shares": Row("the leader's {} idle pairs of a share group and a partition", shares.IDLE,
+                       shares.idle, (), tuple(shares.IDLE), kinds=ALONE),
     "acls": Row("{}", "/s", logins.acls, tuple(
         Goal(0.95, parts=(logins.RATES[i + 1],), base=logins.RATES[i]) for i in (0, 2)),
         logins.RATES, kinds=(SecuredReplog,)),
@@ -485,7 +523,10 @@ ROWS = {
                  (Goal(2000, is_upper=True),), tuple(PROGRAMS)),
     "group-pause": Row("pause of a group of {} after the leader is killed", " ms",
                        partial(pause, group_pause_once), (Goal(3000, is_upper=True),),
-                       tuple(PROGRAMS))}
+                       tuple(PROGRAMS)),
+    "share-pause": Row("pause of a share consumer of {} after the leader is killed", " ms",
+                       partial(pause, share_pause_once), (Goal(2000, is_upper=True),),
+                       tuple(SHARERS), kinds=PAIR)}
 PARTS = {row.title.format(part): (row, part) for row in ROWS.values() for part in row.parts or [""]}
 
 
@@ -505,4 +546,7 @@ def prepare(o: argparse.Namespace) -> None:
         raise Failed(f"the group {GROUP} needs kcat: install it")
     if {"pause", "group-pause", "frozen", "rolling"} & {*o.rows}:
         for program in PROGRAMS.values():
+            program()
+    if "share-pause" in o.rows:
+        for program in SHARERS.values():
             program()

@@ -100,6 +100,8 @@ TABLES = (
     Published("kafka-large", [brokers.GROUP], kafka_rows("large", "neighbours")),
     Published("kafka-transactions", [brokers.GROUP], kafka_rows(
         "transactions-16", "transactions-1", "commit-latency", "aborted")),
+    Published("kafka-shares", [brokers.GROUP], kafka_rows(
+        "shares-1", "shares-100", "share-latency", "share-pause"), rounds=2),
     Published("limited-disk", ["disks"], [
         Row("", disks.TABLE, row, disks.columns_of(row), "MiB/s")
         for row, load in disks.LOADS.items() if not load.is_cold], rounds=1),

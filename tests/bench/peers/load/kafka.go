@@ -11,7 +11,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 var (
@@ -133,8 +132,12 @@ func poll(client *kgo.Client, take func([]byte)) {
 	}
 }
 
-func (kafka) follow(take func([]byte)) {
-	go poll(dialKafka(kgo.ConsumeTopics(logs[0])), take)
+func (k kafka) follow(take func([]byte)) {
+	if *isShared {
+		go poll(k.sharer(*name, kgo.ConsumeTopics(logs[0])), take)
+	} else {
+		go poll(dialKafka(kgo.ConsumeTopics(logs[0])), take)
+	}
 }
 
 // Lets each client write to all partitions of its topic about every 2 s, and read the records.
@@ -165,14 +168,7 @@ func (k kafka) crowd() {
 }
 
 func (k kafka) worker() func() {
-	request := kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
-		ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: *name,
-		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{
-			{Name: "share.auto.offset.reset", Value: kmsg.StringPtr("earliest")}}}}}
-	must(request.RequestWith(ctx, k.client))
-	client := dialKafka(kgo.ConsumeTopics(logs[0]), kgo.ShareGroup(*name), kgo.ShareMaxRecords(1),
-		kgo.ShareMaxRecordsStrict(),
-		kgo.ShareAckCallback(func(_ *kgo.Client, results kgo.ShareAckResults) { check(results.Error()) }))
+	client := k.sharer(*name, kgo.ConsumeTopics(logs[0]), kgo.ShareMaxRecords(1), kgo.ShareMaxRecordsStrict())
 	return func() {
 		var fetches kgo.Fetches
 		for fetches.NumRecords() == 0 {

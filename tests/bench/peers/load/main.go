@@ -281,6 +281,10 @@ func main() {
 		s.(kafka).guess()
 	case *nTransactors > 0:
 		s.(kafka).transactions()
+	case *nSharers > 0:
+		s.(kafka).shareBacklog()
+	case *isIdle:
+		s.(kafka).leaveIdle()
 	case *nJoins > 0:
 		s.(kafka).joins()
 	case *nMembers > 0:
