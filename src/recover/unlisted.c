@@ -138,7 +138,9 @@ static replog_status give_settings(struct job *j, struct trace *log, replog_erro
         s->first_seq = s->id + 1;
         s->last_seq = s->id;
     }
-    job_report(j, "log %s, its settings, perhaps consumers, and any records before seq %" PRIu64,
+    job_report(j,
+               "log %s, its settings, perhaps consumers, and any records before seq %" PRIu64
+               ": records after it are back if they were dropped, but still on the disk",
                s->name, s->first_seq);
     return status ? status : add_kept(j->index, s, err);
 }

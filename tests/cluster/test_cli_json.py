@@ -13,6 +13,7 @@ from kafka_clusters import LOGINS, connect, kafka_cluster
 from kafka_groups import Group
 from kafka_transactions import Producer
 from operations import join, waits_at
+from standbys import add_standbys
 from stock_grpc import T, Stub
 from test_repair_status import lose_a_range
 from test_top_callers import greet
@@ -189,6 +190,14 @@ def callers(t, run):
     c.stop()
 
 
+def standbys(t, run):
+    c = t.cluster(1, name="standbys")
+    add_standbys(c, 1)
+    for line in ("status", "switch", "promote --dry-run"):
+        run("standby", *line.split(), at=c.endpoints)
+    c.stop()
+
+
 def with_old_records(t):
     os.mkdir(directory := f"{t.dir}/other-archive")
     c = archiving(t, ["--archive", directory], name="other")
@@ -212,6 +221,7 @@ def test_every_command_prints_the_fields_of_its_help(t):
     users(t, comparison)
     members(t, c, run)
     callers(t, run)
+    standbys(t, run)
     run("archive", "enable")
     await_backup(c)
     run("archive", "status")

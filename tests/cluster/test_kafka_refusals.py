@@ -50,8 +50,8 @@ def test_old_versions_and_other_apis(t):
           (0, dict.fromkeys(range(76, 80), 1)), "the versions")
     others = [27, 88]  # of brokers; groups of Streams
     equal([key for key, _, _ in offered if key in others], [], "the offered APIs")
-    for key, version in [(key, 0) for key in others] + [(wire.PRODUCE, 99), (wire.FETCH, -1),
-                                                         (78, 0)]:
+    versions = [(wire.PRODUCE, 99), (wire.FETCH, -1), (78, 0)]
+    for key, version in [(key, 0) for key in others] + versions:
         equal(connect(c).send(key, version).rest(), b"", f"the reply to API {key}")
     equal(k.offset("a"), (0, 0), "the end")
 
@@ -138,7 +138,7 @@ def ask_in_version_0(k, key, body, layout):
 # The words of each line, the answer, and the request. b"" is a closed connection.
 EXPLAINED = [
     ("InitProducerId .*transaction.timeout.ms", BAD_TIMEOUT, lambda k: k.producer_id("t")[0]),
-    ("API key 76 are not offered", b"", lambda k: k.send(76, 0).rest()),
+    ("API key 88 are not offered", b"", lambda k: k.send(88, 0).rest()),
     ("Metadata of version 99", b"", lambda k: k.send(wire.METADATA, 99).rest()),
     ("Fetch .*too old", wire.NO_VERSION, lambda k: ask_in_version_0(
         k, wire.FETCH, pack("iii[s[iqi]]", -1, 0, 0, [("a", [(0, 0, 1)])]), "[s[ihqy]]")),

@@ -106,7 +106,7 @@ def test_a_change_is_made_as_a_whole_or_refused(t):
         for errors, *resources in (
                 ([INVALID_REQUEST], resource("a", edit, ("flush.ms", SET, "1"), edit)),
                 ([INVALID_REQUEST] * 2, resource("a", edit), resource("a")),
-                ([INVALID_REQUEST], resource("a", edit, kind=GROUP)),
+                ([INVALID_CONFIG], resource("a", edit, kind=GROUP)),
                 ([INVALID_CONFIG], resource("a", edit, (policy, SET, ""))),
                 ([INVALID_CONFIG], resource("a", edit, ("remote.storage.enable", SET, "true")))):
             equal(alter(k, *resources, api=api), errors, f"{api} of {resources}")

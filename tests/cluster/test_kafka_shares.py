@@ -126,7 +126,8 @@ def test_aborted_dropped_and_compacted_records(t):
     equal(a.take(), {1: 2, 3: 2}, "the records after it")
 
     k.create("keys", cleanup_policy="compact")
-    k.write("keys", [Record(key, b"v", offset=i) for i, key in enumerate([b"a", b"b"] + [b"c"] * 3)])
+    keys = [b"a", b"b", b"c", b"c", b"c"]
+    k.write("keys", [Record(key, b"v", offset=i) for i, key in enumerate(keys)])
     a = Sharer(connect(c), "g", "keys")
     a.settle(a.take(), RELEASE)
     c.cli("--log", "keys", "truncate", "--upto", c.status()["commit_seq"]).ok()

@@ -161,7 +161,8 @@ replog append --file data\ f<ile >--b<atch >
 replog append da<>
 replog append -- --a<>
 replog member add 4 --l<earner >
-replog member remove 4 --l<>
+replog member remove 4 --le<>
+replog member remove 4 --l<ost >
 replog --log read tru<ncate >--l<og >
 replog log cr<eate >orders --no<-kv >
 replog log set orders --no<>

@@ -481,6 +481,10 @@ def test_a_damaged_entry_spares_the_records_that_compaction_has_kept(t: Test) ->
     got = start(t, c[1]).cli("--log", name, "read", "--kept").ok().json
     check(any("records that compaction has kept" in line for line in lines), f"{lines}")
     sound(len(got) > 400, f"{len(got)} of 600 records: the block has only the first slab")
+    check(any("still on the disk" in line for line in lines), f"{lines}")
+    for record in got + wanted:  # only the originals have these, and they may be back
+        del record["seq"], record["term"]
+        record.pop("ends_batch", None)
     equal(got, wanted[-len(got):], "the records")
 
 

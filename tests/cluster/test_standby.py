@@ -89,8 +89,9 @@ def test_a_switch_names_what_prevents_it(t):
     c.cli("member", "promote", far.id).fails("a standby")
     far.kill()
     wait(lambda: not c.member(far.id)["online"], 10, "the absence")
-    standby(c, "switch", "--fewer-voters", "--timeout", 2000).fails("member 4 does not answer")
+    standby(c, "switch", "--fewer-voters").fails("member 4 does not answer")
     far.start()
+    wait(lambda: c.member(far.id)["online"], 10, "the return")
     equal(standby(c, "switch", "--fewer-voters").ok().json[0]["standbys"], [1, 2, 3], "standbys")
 
 

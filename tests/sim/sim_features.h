@@ -48,7 +48,7 @@ static inline void sim_features_of(uint64_t seed, bool has[SIM_N_FEATURES]) {
     has[SIM_ERASURE] = seed % 43 % 6 == 2;
     /* These remainders spare the runs that seeds.txt and finds.txt had recorded before. */
     has[SIM_QUOTAS] = has[SIM_KAFKA] && (UINT64_C(0x2d8ec5f7a9c2775d) >> seed % 109 % 62 & 1);
-    has[SIM_SHARES] = has[SIM_KAFKA] && (UINT64_C(0x15af975566462ed8) >> seed % 127 % 62 & 1);
+    has[SIM_SHARES] = has[SIM_KAFKA] && (UINT64_C(0x3d0edb67e15c3fdc) >> seed % 2591 % 63 & 1);
 }
 
 #endif

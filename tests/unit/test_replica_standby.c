@@ -219,9 +219,8 @@ static void a_switch_exchanges_the_regions_and_copies_nothing(void **state) {
 
 static void a_switch_does_not_begin_without_its_standbys(void **state) {
     (void)state;
-    crash(FAR);
-    world_run(w, 2000);
-    assert_int_equal(change(MEMBER_SWITCH, 4), REPLOG_UNAVAILABLE);
+    cut(NEAR, FAR, true); /* at first, they still count as online */
+    assert_int_equal(change(MEMBER_SWITCH, 4), REPLOG_FAILED_PRECONDITION);
     append(1, ACK_QUORUM);
 }
 
@@ -479,8 +478,11 @@ static void stir(void) {
     if (dice == 41) cut(NEAR, FAR, true);
     if (dice > 41 && dice <= 44) cut(1u << id, (uint32_t)draw(0, 127), true);
     if (dice > 44 && dice <= 56) world_heal(w);
-    if (dice > 56 && dice <= 80 && at)
-        world_change(w, at, &(struct core_change){MEMBER_SWITCH_TO_FEWER, .id = id});
+    /* Only a repeated request begins a switch. */
+    for (int i = 0; dice > 56 && dice <= 80 && i < 2 && at; i++) {
+        if (i) world_run(w, 60);
+        if (runs(at)) world_change(w, at, &(struct core_change){MEMBER_SWITCH_TO_FEWER, .id = id});
+    }
     if (dice > 80 && dice <= 86 && at) replace_a_standby(at);
     world_run(w, draw(1, 200));
 }

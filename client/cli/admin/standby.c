@@ -186,14 +186,15 @@ static int print_switched(const struct cli *cli, const replog_cluster_status *s)
 
 static int await_switch(const struct cli *cli, uint64_t id) {
     replog_cluster_status s;
-    const uint64_t end_ms = clock_mono_ms() + max_u64(cli->timeout_ms, SWITCH_MS);
+    const uint64_t end_ms = clock_mono_ms() + (cli->timeout_ms ? cli->timeout_ms : SWITCH_MS);
     for (; clock_mono_ms() < end_ms; thread_sleep_ms(LOOK_EVERY_MS))
         if (!replog_get_status(cli->client, cli->timeout_ms, &s, NULL) && s.leader &&
             s.commit_seq >= s.config_seq && find(&s, "voter", id) && find(&s, "voter", s.leader))
             return print_switched(cli, &s);
     return cli_failedf(REPLOG_DEADLINE_EXCEEDED,
                        "the switch has not ended. It goes on while a majority of each region is "
-                       "connected: see 'replog status', and repeat the command with --to %" PRIu64,
+                       "connected: repeat the command with --to %" PRIu64
+                       ". If the old region is lost, use 'replog standby promote'",
                        id);
 }
 

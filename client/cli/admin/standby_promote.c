@@ -8,6 +8,7 @@
 #include "base/thread.h"
 #include "client/cli/admin/confirm.h"
 #include "client/cli/common/direct.h"
+#include "record/config.h"
 #include "replog.pb-c.h"
 #include "wire/admin/status.h"
 #include "wire/message.h"
@@ -15,7 +16,8 @@
 enum {
     RETRY_MS = 100,
     CALL_MS = 45000, /* the comparison of an archive takes up to 30 s */
-    START_MS = 120000
+    START_MS = 60000,
+    STRAGGLER_MS = 5000 /* after this time with a leader, absent members are named */
 };
 
 struct promotion {
@@ -25,7 +27,10 @@ struct promotion {
     uint64_t asked_id;
     const char *address;            /* of that member */
     Replog__V1__PromoteReply *plan; /* its last reply */
-    uint64_t announced_seq;         /* of the plan that the operator has seen */
+    /* From the plan that the operator has seen. */
+    uint64_t announced_seq, announced[CONFIG_MAX_MEMBERS];
+    size_t n_announced;
+    uint64_t limit_ms;
 };
 
 static void forget_plan(struct promotion *p) {
@@ -81,7 +86,7 @@ static void describe(FILE *out, const Replog__V1__PromoteReply *plan) {
     if (plan->n_left_out) {
         fprintf(out, "Left out, because they do not answer, or cannot follow that log: ");
         print_ids(out, plan->left_out, plan->n_left_out);
-        fprintf(out, ".\n");
+        fprintf(out, ". They may have later records, so keep their directories.\n");
     }
     if (plan->archive_warning[0]) fprintf(out, "Warning: %s.\n", plan->archive_warning);
     if (!plan->old_cluster_runs)
@@ -134,6 +139,8 @@ static int confirm(void) {
 static int found(struct promotion *p, uint64_t end_ms) {
     const uint64_t old_id = p->plan->cluster_id;
     p->announced_seq = p->plan->last_seq;
+    p->n_announced = min_u64(p->plan->n_members, CONFIG_MAX_MEMBERS);
+    for (size_t i = 0; i < p->n_announced; i++) p->announced[i] = p->plan->members[i];
     for (replog_error err;; thread_sleep_ms(RETRY_MS)) {
         replog_status status = call(p, old_id, &err);
         if (!status && p->plan->is_done) return CLI_DONE;
@@ -145,24 +152,38 @@ static int found(struct promotion *p, uint64_t end_ms) {
     }
 }
 
-static bool is_serving(const replog_cluster_status *s, uint64_t cluster_id) {
-    bool serves = s->cluster_id == cluster_id && s->leader && s->commit_seq >= s->config_seq;
-    for (uint32_t i = 0; i < s->n_members; i++)
-        serves &= s->members[i].online && s->members[i].commit_seq >= s->config_seq;
-    return serves;
+/* Returns an announced member that does not serve the cluster, or 0. */
+static uint64_t find_missing(const struct promotion *p, const replog_cluster_status *s) {
+    for (size_t k = 0; k < p->n_announced; k++) {
+        bool serves = false;
+        for (const replog_member_status *m = s->members; m < s->members + s->n_members; m++)
+            serves |= m->id == p->announced[k] && m->online && m->commit_seq >= s->config_seq;
+        if (!serves) return p->announced[k];
+    }
+    return 0;
 }
 
-/* Waits for all members. At the end of the time, a leader is enough. */
+/* Waits for a leader, and a short time for the other members. */
 static int await_members(struct promotion *p, uint64_t end_ms) {
     struct cli founder = p->cli;
-    replog_cluster_status s = {0};
+    replog_cluster_status s;
     founder.endpoints = p->address;
     founder.cluster_id = 0;
-    for (; clock_mono_ms() < end_ms; thread_sleep_ms(RETRY_MS))
+    uint64_t missing = 0;
+    do {
         if (!cli_poll_cluster(&founder, &s, &(replog_error){0}) &&
-            is_serving(&s, p->plan->cluster_id))
-            return CLI_DONE;
-    if (s.leader) return CLI_DONE;
+            s.cluster_id == p->plan->cluster_id && s.leader && s.commit_seq >= s.config_seq) {
+            if (!(missing = find_missing(p, &s))) return CLI_DONE;
+            end_ms = min_u64(end_ms, clock_mono_ms() + STRAGGLER_MS);
+        }
+        thread_sleep_ms(RETRY_MS);
+    } while (clock_mono_ms() < end_ms);
+    if (missing) {
+        fprintf(stderr,
+                "warning: member %" PRIu64 " does not serve the new cluster: see 'replog status'\n",
+                missing);
+        return CLI_DONE;
+    }
     return cli_failedf(REPLOG_DEADLINE_EXCEEDED,
                        "cluster %016" PRIx64 " exists, but has no leader yet: see 'replog status'",
                        p->plan->cluster_id);
@@ -180,7 +201,7 @@ static int run(struct promotion *p, struct buffer *json) {
     if (!p->plan->is_done && (asks || !p->cli.json)) describe(asks ? stderr : stdout, p->plan);
     if (acts) status = check(p->plan);
     if (!status && asks) status = confirm();
-    const uint64_t end_ms = clock_mono_ms() + START_MS;
+    const uint64_t end_ms = clock_mono_ms() + p->limit_ms;
     if (!status && acts) status = found(p, end_ms);
     return status || o->is_dry_run ? status : await_members(p, end_ms);
 }
@@ -193,6 +214,7 @@ int standby_promote(struct cli *cli, struct promote_options options) {
     choose_member(&p, p.old.answered_by);
     if (cli_one_endpoint(cli)) p.address = cli->endpoints; /* it may be a tunnel */
     p.cli = *cli;
+    p.limit_ms = cli->timeout_ms ? cli->timeout_ms : START_MS;
     if (!p.cli.timeout_ms) p.cli.timeout_ms = CALL_MS;
     status = run(&p, &json);
     if (!status && cli->json) {

@@ -25,7 +25,8 @@ static bool check_letters(struct request *r, struct plan *plan, const struct sha
                                 "the topic %s does not exist: create it first", topic);
 }
 
-/* Replaces `values` by the result of the edits; null is the default. Returns false after a refusal. */
+/* Replaces `values` by the result of the edits; null is the default. Returns false after a
+ * refusal. */
 static bool edit(struct request *r, struct plan *plan, const struct kafka_alterable_resource *in,
                  struct slice values[SHARE_SETTINGS]) {
     struct share_settings s = share_settings_usual();

@@ -13,8 +13,8 @@ void coordinator_free(struct coordinator *k);
 /* Wakes the coordinator's task if it is due. Does not wait. */
 void coordinator_tick(struct coordinator *k, uint64_t now_ms);
 
-/* Calls fn under the coordinator's lock, for work outside a request. `all` is NULL unless the tables
- * are loaded. */
+/* Calls fn under the coordinator's lock, for work outside a request. `all` is NULL unless the
+ * tables are loaded. */
 void coordinator_visit(struct coordinator *k, void (*fn)(void *user, struct tables *all),
                        void *user);
 

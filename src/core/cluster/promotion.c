@@ -223,17 +223,14 @@ static void refuse_plan(struct core *c, const struct wait *w, const struct plan 
                         struct core_effects *fx) {
     char absent[80];
     members_list(c, plan->counted & ~plan->answered, absent, sizeof absent);
-    if (!is_majority(plan->answered, plan->counted))
-        fx_refuse(
-            c, fx, w->token, REPLOG_FAILED_PRECONDITION,
-            "a promotion needs a majority of the standbys, and these do not answer: %s. Start "
-            "them. If they are lost, only 'replog recover' helps",
-            absent);
-    else
-        fx_refuse(c, fx, w->token, REPLOG_FAILED_PRECONDITION,
-                  "no standby with a complete store can get a majority, because others have newer "
-                  "logs, or belong to another promotion: start any absent one. Otherwise only "
-                  "'replog recover' helps");
+    fx_refuse(c, fx, w->token, REPLOG_FAILED_PRECONDITION, "%s%s%s%s. %s",
+              is_majority(plan->answered, plan->counted)
+                  ? "no standby with a complete store can get a majority: others have newer logs, "
+                    "or belong to another promotion"
+                  : "a promotion needs a majority of the standbys",
+              *absent ? ", and these do not answer: " : "", absent, *absent ? ". Start them" : "",
+              plan->old_cluster_runs ? "The cluster still runs, and needs no promotion now"
+                                     : "Otherwise only 'replog recover' helps");
 }
 
 /* Returns true if it has answered the request. */

@@ -22,6 +22,7 @@
 
 enum {
     SWITCH_LAG_MS = 1000, /* appends wait until the standbys have caught up */
+    PROBE_MS = 5000,      /* a request for a switch counts as a repetition for this time */
     TURN_MS = 10000       /* a standby that is silent for longer loses its turn to be copied */
 };
 
@@ -75,13 +76,33 @@ static const char *obstacle(struct core *c, const struct config_member *m, bool 
     if (p && p->report.space_low) return "lacks disk space";
     if (p && p->link.greeted && c->options.kafka_address[0] && !p->kafka_address[0])
         return "has no Kafka port: set kafka_listen there";
-    *passes = true;
     if (!p || !core_peer_online(c, p)) return "does not answer";
+    *passes = true;
     if (p->report.is_stalled) return "has a disk or a store that hangs";
     bool lags = m->needed_seq || raft_match(c->raft, m->incarnation) < c->members.current.seq ||
                 standby_lag_ms(c, m->incarnation) > SWITCH_LAG_MS ||
                 p->report.store_lag_ms >= CORE_STORE_LAGS_MS;
     return lags ? "has not caught up" : NULL;
+}
+
+/* A standby that was just cut off still counts as online, and the switch would stop all appends.
+ * So each one must have reported since the first request. Returns false after a refusal. */
+static bool have_all_answered(struct core *c, const struct core_event *event,
+                              struct core_effects *fx) {
+    const struct config *config = &c->members.current.config;
+    uint64_t *asked_ms = &c->promotion.switch_asked_ms;
+    if (!*asked_ms || c->now_ms - *asked_ms > PROBE_MS) *asked_ms = c->now_ms;
+    for (uint32_t i = 0; i < config->n_members; i++) {
+        const struct config_member *m = &config->members[i];
+        if (!m->is_standby || core_find_peer(c, m->incarnation)->report.heard_ms > *asked_ms)
+            continue;
+        fx_refuse(c, fx, event->token, REPLOG_UNAVAILABLE,
+                  "the switch has not begun, because member %" PRIu64 " has not answered yet",
+                  m->id);
+        return false;
+    }
+    *asked_ms = 0;
+    return true;
 }
 
 bool standbys_switch(struct core *c, const struct core_event *event, struct config *next,
@@ -101,7 +122,7 @@ bool standbys_switch(struct core *c, const struct core_event *event, struct conf
         m->is_standby = !m->is_standby;
     }
     if (n_standbys >= n_voters || event->change_member.change == MEMBER_SWITCH_TO_FEWER)
-        return true;
+        return have_all_answered(c, event, fx);
     fx_refuse(c, fx, event->token, REPLOG_FAILED_PRECONDITION,
               "the cluster would have %u instead of %u voters, and fewer copies of an acknowledged "
               "record: add standbys, or accept that with --fewer-voters",

@@ -32,7 +32,7 @@ uint64_t standby_lag_ms(const struct core *c, uint64_t incarnation) {
     const struct core_peer *p = core_find_peer((struct core *)c, incarnation);
     uint64_t complete_us = 0, now_us = times_now_us(c);
     if (incarnation == c->bootstrap.incarnation) {
-        /* The cluster's time stands still until a leader has told it. */
+        /* The cluster's time does not advance until a leader has sent it. */
         if (!c->seeding.is_needed && c->times.term) complete_us = c->standby_lag.complete_us;
     } else if (p && core_is_leader(c) && p->report.applied_seq > 0) {
         if (raft_ready(c->raft) && raft_match(c->raft, incarnation) >= raft_commit(c->raft))

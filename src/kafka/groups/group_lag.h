@@ -22,7 +22,7 @@ struct partition_lag {
     uint64_t end_offset, lag;
     uint32_t member;     /* the number of its owner in the group, from 1 on; 0: none */
     struct slice client; /* the instance id of that member, or else its client id */
-    /* Of a share group: the unfinished records that it has opened, and those of them that have failed. */
+    /* Of a share group: its open records, and those of them that have failed. */
     uint64_t n_open, n_failing;
 };
 /* Returns the figures of a share group in a partition. `offset` is its first unfinished record. */

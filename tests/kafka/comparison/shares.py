@@ -98,7 +98,8 @@ class Shares(Sequence):
                                 max_wait_ms=30, topics=self.partition(server=server))
             more = [{"name": r.offset, "value": r.value, "count": a.delivery_count}
                     for t in reply.responses for p in t.partitions for a in p.acquired_records
-                    for r in records_of(p.records, 0) if a.first_offset <= r.offset <= a.last_offset]
+                    for r in records_of(p.records, 0)
+                    if a.first_offset <= r.offset <= a.last_offset]
             found += more
             if not more and (len(found) >= least or time.monotonic() > end):
                 return found
