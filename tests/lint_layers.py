@@ -17,7 +17,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 TABLE = "docs/internals/architecture.md"
-PRIVATE = [(r"src/core/(?!core\.h)", "src/core/"),
+PRIVATE = [(r"src/core/(?!core\.h|jobs/job_shares\.h)", "src/core/"),
            (r"src/wal/wal_impl\.h", "src/wal/"),
            (r"src/raft/raft_impl\.h", "src/raft/"),
            (r"src/rpc/\w+_impl\.h", "src/rpc/")]

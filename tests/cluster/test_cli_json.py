@@ -13,7 +13,7 @@ from kafka_clusters import LOGINS, connect, kafka_cluster
 from kafka_groups import Group
 from kafka_transactions import Producer
 from operations import join, waits_at
-from standbys import add_standbys
+from standbys import new_node, take_in
 from stock_grpc import T, Stub
 from test_repair_status import lose_a_range
 from test_top_callers import greet
@@ -192,7 +192,7 @@ def callers(t, run):
 
 def standbys(t, run):
     c = t.cluster(1, name="standbys")
-    add_standbys(c, 1)
+    take_in(c, [new_node(c, 2, "standby")])
     for line in ("status", "switch", "promote --dry-run"):
         run("standby", *line.split(), at=c.endpoints)
     c.stop()

@@ -616,15 +616,18 @@ def test_the_wal_supplies_the_damaged_keys_of_a_store_that_does_not_open(t: Test
 def test_a_member_needs_no_recovery_for_records_in_a_table_that_it_has_set_aside(t: Test) -> None:
     """A small run lies in a table, and the other members have lost it."""
     c = filled(t, 3)
-    logs, values = Logs(t, c.leader()), [random.randbytes(3000) for _ in range(9)]
-    for i, value in enumerate(values):  # the block of the middle one has no other kind of entry
-        logs.create(f"small{i}", no_kv=True)
-        logs.put(f"small{i}", b"", value)
-    value = values[4]
-    write(c, "", "last", 100)
     c.cli("--log", "keyed", "consumer", "delete", "mailer").ok()
-    wanted = truncate_and_stop(t, c)
-    other = value_of(wanted, "", b"last0050")
+    for turn in range(10):  # a flush may separate the values
+        logs, values = Logs(t, c.leader()), [random.randbytes(3000) for _ in range(9)]
+        for i, value in enumerate(values):  # the middle one's block has no other kind of entry
+            logs.create(f"small{turn}.{i}", no_kv=True)
+            logs.put(f"small{turn}.{i}", b"", value)
+        write(c, "", "last", 100)
+        wanted = truncate_and_stop(t, c)
+        value, other = values[4], value_of(wanted, "", b"last0050")
+        if table_of(c[1], value[40:60]) == table_of(c[1], other):
+            break
+        c.start().ready()
     equal(table_of(c[1], value[40:60]), table_of(c[1], other), "the table with both values")
     damage(c[1], "store/*.sst", other)
     lose_list(c[1])

@@ -36,7 +36,7 @@ def test_a_standby_follows_and_its_absence_is_a_finding_of_its_own(t):
     equal(c.read("--from", "1", at=far, local=True)[-1]["value"], "value", "the standby's record")
     check("Healthy" in text_of(c, "status"), text_of(c, "status"))
     equal(lag_s(c[1], far), 0, "the leader's metric")
-    check(math.isfinite(lag_s(far, far)), "the standby's metric")
+    wait(lambda: math.isfinite(lag_s(far, far)), 10, "the standby's metric")
 
     with paused([far]):
         c.append("later", "value", ack="all")

@@ -5,9 +5,9 @@ from kafka_clusters import add_port
 from operations import change, waits_at
 
 
-def new_node(c: Cluster, node_id: int) -> Node:
+def new_node(c: Cluster, node_id: int, name: str | None = None) -> Node:
     """Returns a node with the settings and the kinds of ports of the first member."""
-    model, node = c.nodes[0], c.test.node(node_id)
+    model, node = c.nodes[0], c.test.node(node_id, name)
     node.members, node.extra = f"{node.id}={node.address}", list(model.extra)
     node.http_port = model.http_port and free_port()
     if "--kafka-listen" in node.extra:

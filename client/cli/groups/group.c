@@ -1,5 +1,5 @@
 /* replog group: describes, moves and deletes the groups of Kafka's clients. */
-#include "client/cli/topics/group.h"
+#include "client/cli/groups/group.h"
 
 #include <inttypes.h>
 #include <stdlib.h>

@@ -1,6 +1,6 @@
 /* group.h: the verbs of `replog group`. Each one prints its result, or fails with k.err. */
-#ifndef CLIENT_CLI_TOPICS_GROUP_H
-#define CLIENT_CLI_TOPICS_GROUP_H
+#ifndef CLIENT_CLI_GROUPS_GROUP_H
+#define CLIENT_CLI_GROUPS_GROUP_H
 
 #include "client/cli/topics/group_view.h"
 #include "client/cli/topics/rows.h"

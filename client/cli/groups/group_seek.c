@@ -3,7 +3,7 @@
 #include <inttypes.h>
 
 #include "base/error.h"
-#include "client/cli/topics/group.h"
+#include "client/cli/groups/group.h"
 #include "client/cli/topics/offsets.h"
 
 /* Returns a hint if the offset of --to may be meant as a time, and otherwise "". */

@@ -1,6 +1,6 @@
 /* replog group list, show and set. The first two read the keys of the groups' log. */
 #include "base/error.h"
-#include "client/cli/topics/group.h"
+#include "client/cli/groups/group.h"
 #include "kafka/groups/txn_record.h"
 
 #define GROUP_TITLES "NAME\tSTATE\t>MEMBERS\t>LAG\tTYPE\t>OPEN\t>FAILING"
