@@ -13,14 +13,18 @@ from harness import equal, paused, wait
 
 OUTAGE_S = 3
 REPAIR_S = 60
+STANDBY = 4
+WIDE_QUOTA = ("--produce", "8M", "--consume", "16M")  # only large records exceed it
 
 
 class Actions:
     NAMES = ("kill_follower", "kill_leader", "kill_majority", "pause_follower", "pause_leader",
              "restart_follower", "restart_leader", "transfer", "replace_disk", "back_up", "verify",
              "check_archive", "renew_certificates", "change_topic", "delete_groups",
-             "change_user", "damage_runs", "damage_table", "damage_wal")
-    ELECTIONS = ("kill_leader", "kill_majority", "pause_leader", "restart_leader", "transfer")
+             "change_user", "damage_runs", "damage_table", "damage_wal", "tighten_quota",
+             "kill_standby", "pause_standby", "switch_regions")
+    ELECTIONS = ("kill_leader", "kill_majority", "pause_leader", "restart_leader", "transfer",
+                 "switch_regions")
 
     def __init__(self, c, keys):
         self.c, self.keys = c, keys
@@ -73,6 +77,26 @@ class Actions:
     def transfer(self, node):
         self.lead(node)
         time.sleep(OUTAGE_S)
+
+    def kill_standby(self, _):
+        self.kill_follower(self.c[STANDBY])
+
+    def pause_standby(self, _):
+        self.pause_follower(self.c[STANDBY])
+
+    def switch_regions(self, _):
+        for member in (STANDBY, 1):
+            self.cli("standby", "switch", "--to", member, "--fewer-voters")
+            time.sleep(OUTAGE_S)
+
+    def tighten_quota(self, _):
+        def is_throttled():
+            return any(row["name"] == "app" and row["produce"]["throttled_ms_per_s"]
+                       for row in self.cli("top", "--by", "user", "--count", 1)[0]["callers"])
+
+        self.cli("quota", "set", "--user", "app", "--produce", "40K", "--consume", "100K")
+        wait(is_throttled, 30, "the quota slows its user")
+        self.cli("quota", "set", "--user", "app", *WIDE_QUOTA)
 
     def replace_disk(self, node):
         node.kill()

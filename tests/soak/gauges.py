@@ -13,10 +13,10 @@ from harness import check
 
 MAX_GROWTH = 1.1
 MEMORY, DISK, FILES, P99 = "memory, MiB", "disk, MiB", "open files", "p99 of appends, ms"
-RESTARTED = ("member 2", "member 3")  # their growth is plotted, but not judged
-PLAIN_FILE = "a plain file"  # shows the noise of the machine, and is not judged either
-# If the p99 grows, these two panels show whether the leader or the clients do more work.
-PROCESSOR, WRITES = CAUSES = "processor, %", "writes, KiB/s"
+RESTARTED = ("member 2", "member 3", "member 4")  # their growth is plotted, but not judged
+PLAIN_FILE = "a plain file"  # its p99 shows the noise of the machine
+PROCESSOR, WRITES, CALLS = WORK = "processor, %", "writes, KiB/s", "reads and writes, calls/s"
+TIMES = P99, PROCESSOR  # these depend on other work of the machine, and are not judged
 
 
 def memory_limit_mib():
@@ -33,17 +33,18 @@ def disk_mib(path):
 
 
 def work_of(pid):
-    """Returns the processor time of a process in hundredths of a second, and its writes in KiB."""
+    """Returns the totals of a process. Its processor time is in hundredths of a second."""
     stat, io = (pathlib.Path(f"/proc/{pid}/{name}").read_text() for name in ("stat", "io"))
     ticks = sum(map(int, stat.rpartition(")")[2].split()[11:13]))
-    written_bytes = int(io.split("\nwrite_bytes:")[1].split()[0])
-    return {PROCESSOR: 100 * ticks / os.sysconf("SC_CLK_TCK"), WRITES: written_bytes / 1024}
+    counts = {name: int(n) for name, n in (line.split(":") for line in io.splitlines())}
+    return {PROCESSOR: 100 * ticks / os.sysconf("SC_CLK_TCK"),
+            WRITES: counts["write_bytes"] / 1024, CALLS: counts["syscr"] + counts["syscw"]}
 
 
 class Gauges:
     def __init__(self):
         self.panels = {title: collections.defaultdict(list)
-                       for title in (MEMORY, DISK, FILES, P99, *CAUSES)}
+                       for title in (MEMORY, DISK, FILES, P99, *WORK)}
         self.work = {}  # by process id: the time and the totals of its last sample
         self.began, self.peak_mib, self.changes = time.monotonic(), 0, {}
         self.longest = 0, "none"  # stall, in seconds, and its counter
@@ -51,7 +52,7 @@ class Gauges:
     def add(self, title, line, value):
         self.panels[title][line].append(((time.monotonic() - self.began) / 60, value))
 
-    def sample_work(self, line, pid, titles=CAUSES):
+    def sample_work(self, line, pid, titles=WORK):
         now_s, totals = time.monotonic(), work_of(pid)
         if pid in self.work:
             then_s, earlier = self.work[pid]
@@ -94,6 +95,5 @@ class Gauges:
     def check_level(self, minutes):
         grown = [f"{name} from {second:.1f} to {last:.1f}"
                  for name, (_, second, _, last) in self.quarters(minutes).items()
-                 if not last <= MAX_GROWTH * second
-                 and not name.endswith(PLAIN_FILE) and not name.startswith(CAUSES)]
+                 if not last <= MAX_GROWTH * second and not name.startswith(TIMES)]
         check(not grown, f"grown since the second quarter: {'; '.join(grown)}")

@@ -74,3 +74,19 @@ class Cursor:
     def check_complete(self):
         sound(self.next == self.stream.acknowledged,
               f"{self.name}: records {self.next} to {self.stream.acknowledged} are lost or late")
+
+
+class SharedCursor(Cursor):
+    """The records that a share group has accepted, in any order, and at least once."""
+
+    def __init__(self, name, stream):
+        super().__init__(name, stream)
+        self.ahead = set()
+
+    def see(self, n, member=0):
+        with self.lock:
+            if n >= self.next:
+                self.ahead.add(n)
+            while self.next in self.ahead:
+                self.ahead.remove(self.next)
+                self.next += 1

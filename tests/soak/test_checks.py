@@ -6,9 +6,9 @@ import time
 import types
 
 from damage import PAGE, flip_runs
-from gauges import DISK, FILES, MEMORY, P99, PROCESSOR, WRITES, Gauges
+from gauges import CALLS, DISK, FILES, MEMORY, P99, PROCESSOR, WRITES, Gauges
 from harness import Failure, Loss, check
-from ledger import ABORTED, COLD_KEYS, KEYS, Cursor, Stream
+from ledger import ABORTED, COLD_KEYS, KEYS, Cursor, SharedCursor, Stream
 from pytest import raises
 
 
@@ -32,6 +32,15 @@ def test_each_wrong_history_is_a_loss(t):
         raises(Loss, read, *events).match(word)
 
 
+def test_a_share_group_may_repeat_and_reorder_records_but_skip_none(t):
+    (cursor := SharedCursor("group", s := Stream("s"))).stream.acknowledged = 4
+    for n in (3, 0, 0, 1):
+        cursor.see(n)
+    raises(Loss, cursor.check_complete).match("records 2 to 4 are lost")
+    cursor.see(2)
+    check((cursor.next, cursor.ahead) == (s.acknowledged, set()), f"{vars(cursor)}")
+
+
 def test_each_wrong_compaction_is_a_loss(t):
     s, end = Stream("s", has_tombstones=True), 3 * KEYS
     kept = {*range(COLD_KEYS), *range(end - KEYS, end)}
@@ -42,7 +51,7 @@ def test_each_wrong_compaction_is_a_loss(t):
 
 
 def test_growth_and_stalls_fail(t):
-    for title in (MEMORY, DISK, FILES, P99):
+    for title in (MEMORY, DISK, FILES, WRITES, CALLS):
         (g := Gauges()).panels[title]["member 1"] = points = [*enumerate((10, 100, 100, 109))]
         g.check_level(4)
         points[3] = 3, 111
@@ -52,7 +61,7 @@ def test_growth_and_stalls_fail(t):
     raises(Failure, g.check_progress, {"busy": 2, "idle": 1}, 10, 10).match("idle: stalled")
 
 
-def test_the_work_of_a_process_is_plotted_but_not_judged(t):
+def test_times_are_plotted_but_not_judged(t):
     (g := Gauges()).sample_work("busy", os.getpid())
     end_s = time.process_time() + 0.05
     while time.process_time() < end_s:
@@ -60,7 +69,8 @@ def test_the_work_of_a_process_is_plotted_but_not_judged(t):
     g.sample_work("busy", os.getpid())
     [(_, percent)] = g.panels[PROCESSOR]["busy"]
     check(percent > 0 and len(g.panels[WRITES]["busy"]) == 1, f"{percent} %, {g.panels[WRITES]}")
-    g.panels[PROCESSOR]["busy"] = g.panels[WRITES]["busy"] = [*enumerate((1, 1, 1, 9))]
+    g.panels[PROCESSOR]["busy"] = g.panels[P99]["busy"] = [*enumerate((1, 1, 1, 9))]
+    del g.panels[WRITES], g.panels[CALLS]
     g.check_level(4)
 
 

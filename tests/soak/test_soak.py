@@ -8,13 +8,14 @@ import random
 import time
 
 import archives
-from actions import Actions
+from actions import WIDE_QUOTA, Actions
 from certificates import Certificates
 from common import check_alive, check_said, verify
 from gauges import PLAIN_FILE, Gauges, memory_limit_mib
 from harness import check
 from kafka_clusters import add_port, bootstrap
 from s3_servers import BUCKET, S3Server
+from standbys import add_standbys
 from traffic import (
     BOOKS,
     COMPACTED,
@@ -25,6 +26,7 @@ from traffic import (
     MECHANISMS,
     PASSWORD,
     PATIENCE_S,
+    SHARE_GROUP,
     TOPICS,
     USER,
     Traffic,
@@ -56,6 +58,7 @@ def start_cluster(t, keys, retention_s):
     for node in c.nodes:
         add_port(node).extra += ["--rack", str(node.id)]
     c.start().ready()
+    add_standbys(c, 1)
     c.cli("archive", "enable", "--keep-ms", f"{retention_s // 2}s").ok()
     for topic in (*TOPICS, *BOOKS):
         settings = ([f"retention.ms={age}"] if topic not in COMPACTED else [
@@ -66,6 +69,10 @@ def start_cluster(t, keys, retention_s):
     c.cli("user", "set", USER, stdin=PASSWORD.encode()).ok()
     c.cli("acl", "add", USER, "--operation=read", "--operation=write", "--group=app-*",
           *(f"--topic={topic}" for topic in MECHANISMS)).ok()
+    c.cli("quota", "set", "--default-user", *WIDE_QUOTA).ok()
+    c.cli("group", "set", SHARE_GROUP, "share.auto.offset.reset=earliest",
+          "share.record.lock.duration.ms=5000",
+          "share.delivery.count.limit=100").ok()
     return c
 
 

@@ -13,7 +13,7 @@ import time
 
 import clients
 from harness import check, sound
-from ledger import ABORTED, Cursor, Stream
+from ledger import ABORTED, Cursor, SharedCursor, Stream
 from python_client import MODULE
 
 sys.path.insert(0, MODULE)
@@ -23,6 +23,7 @@ TOPICS = {"events": (60, "zstd"), "clicks": (40, "lz4"), "state": (10, "snappy")
           "orders": (10, "none"), "photos": (1 / 30, "none")}
 BOOKS, COMPACTED = ("debits", "credits"), ("state", "credits")
 LARGE, MAX_MESSAGE_BYTES = "photos", 12 << 20
+SHARE_GROUP, SHARED = "app-sharers", "clicks"
 # The clients of these topics log in with a password, and have only ACLs. Others have a certificate.
 MECHANISMS, USER, PASSWORD = {"clicks": "SCRAM-SHA-512", LARGE: "PLAIN"}, "ann", "open-sesame"
 LOGS = {"default": 10, "app-timers": 5, "app-jobs": 1}  # like TOPICS, through replog's own port
@@ -84,8 +85,8 @@ class Traffic:
     def streams_of(self, name):
         return self.streams["orders" if name in BOOKS else name]
 
-    def track(self, reader, name):
-        self.cursors += (made := [Cursor(reader, stream) for stream in self.streams_of(name)])
+    def track(self, reader, name, kind=Cursor):
+        self.cursors += (made := [kind(reader, stream) for stream in self.streams_of(name)])
         return made
 
     def ticks(self, seconds=TICK_S, life_s=float("inf")):
@@ -172,6 +173,29 @@ class Traffic:
                             if not p.error:
                                 cursors[p.partition].commit(ends.pop(p.partition).offset)
                                 self.counts[f"{protocol} commits"] += 1
+
+    def share(self, cursors, life_s):
+        """Releases a few records. An acceptance counts when it is sent, because an unconfirmed one
+        may have been stored."""
+        settings = {**self.settings(SHARED), "group.id": SHARE_GROUP,
+                    "share.acknowledgement.mode": "explicit"}
+        while not self.ended.is_set():
+            with self.k.ShareConsumer(settings) as consumer:
+                consumer.subscribe([SHARED])
+                for _ in self.ticks(life_s=life_s):
+                    with contextlib.suppress(self.k.KafkaException):  # the next tick goes on
+                        self.acknowledge(consumer, cursors)
+
+    def acknowledge(self, consumer, cursors):
+        for m in consumer.poll(TICK_S):
+            check(not m.error(), f"{SHARE_GROUP}: {m.error()}")
+            cursor, kinds = cursors[m.partition()], self.k.AcknowledgeType
+            n = cursor.stream.number_of(m.key(), m.value(), m.offset())
+            is_accepted = random.random() >= 0.01
+            consumer.acknowledge(m, kinds.ACCEPT if is_accepted else kinds.RELEASE)
+            if is_accepted:
+                cursor.see(n)
+        self.counts["shared commits"] += any(not e for e in consumer.commit_sync().values())
 
     def visit(self, protocol):
         """Each new group reads the oldest records, which are archived, and commits as it leaves."""
@@ -296,6 +320,10 @@ class Traffic:
             self.start(self.visit, protocol)
             self.start(self.work, client)
             self.counts.update({f"{protocol} commits": 0, f"{protocol} visits": 0})
+        cursors = self.track("the share group", SHARED, SharedCursor)
+        self.counts["shared commits"] = 0
+        for life_s in (float("inf"), LIFE_S):
+            self.start(self.share, cursors, life_s)
         self.start(self.teller, self.track("the teller", "orders"))
         for rack, topic in zip((1, 2, 3, 2), ("state", *BOOKS, LARGE)):
             self.start(self.consume, topic, cursors := self.track(topic, topic), str(rack))
