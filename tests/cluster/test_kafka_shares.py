@@ -138,6 +138,26 @@ def test_aborted_dropped_and_compacted_records(t):
     equal(share_offsets(k, "g")["keys", 0], (5, 0), "the start and the lag")
 
 
+def test_a_new_partition_loses_no_record_before_its_first_fetch(t):
+    c = kafka_cluster(t)
+    k = connect(c).create("jobs", 2)
+    write(k, 0, 1, partition=1)
+    equal(Sharer(k, "g", "jobs").fetch(), {}, "the records of the first partition")
+    c.cli("topic", "set", "jobs", "--partitions", 3).ok()
+    write(k, 0, 2, partition=2)
+    c.stop()
+    sharer = Sharer(connect(c.start()), "g", "jobs", 3)
+    sharer.take()
+    equal(sorted(sharer.records), [(2, 0), (2, 1)], "the records")
+
+
+def test_a_consumer_that_closes_causes_no_backoff(t):
+    _, _, a, b = begin(t, 2, {"replog.share.backoff.ms": "1h"})
+    a.take()
+    equal(a.acknowledge({0: RELEASE}, epoch=-1), 0, "the error")
+    equal(b.take(), {1: 2}, "the record that it has only held")
+
+
 def test_a_backoff_and_the_order_of_keys_outlast_a_restart(t):
     c, _, a, _ = begin(t, 6, {"replog.share.ordered": "true", "replog.share.backoff.ms": "0,1h"},
                        keys=2)

@@ -83,6 +83,9 @@ class Gauges:
             self.longest = max(self.longest, (stalled_s := now_s - self.changes[name][1], name))
             check(stalled_s < limit_s or name in excused, f"{name}: stalled for {limit_s} s")
 
+    def stall_s(self, name):
+        return time.monotonic() - self.changes[name][1] if name in self.changes else 0
+
     def quarters(self, minutes):
         """Returns the mean of each line in each quarter. For the p99 it is the median, because a
         few outages would decide the mean."""

@@ -131,6 +131,11 @@ def test_everything_at_once(t, pytestconfig):
         with open(f"{t.dir}/actions.log", "w", buffering=1) as log:
             for step, (name, member) in enumerate(plan):
                 run_until(step + 0.5)
+                # Each election prolongs the session of a lost member, in the end beyond retention.
+                while name in Actions.ELECTIONS and any(
+                        gauges.stall_s(n) > 3 * SAMPLE_S for n in traffic.group_counters):
+                    time.sleep(0.5)
+                    run_until(step)
                 print(time.strftime("%T", time.gmtime()), name, member, file=log)
                 actions.run(name, c[member])
         run_until(len(plan))

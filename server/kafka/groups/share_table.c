@@ -71,8 +71,9 @@ struct share_pair *share_table_pair(const struct share_group *g, uint64_t log_id
 
 static void save(struct share_table *t, struct share_pair *pair) {
     struct buffer runs = {0};
-    struct group_record r = {RECORD_SHARE, .log_id = pair->log_id,
-                             .share.log = slice_of_text(pair->log)};
+    struct group_record r = {
+        RECORD_SHARE, .log_id = pair->log_id,
+        .share = {slice_of_text(pair->log), .n_partitions = pair->n_partitions}};
     r.version = share_queue_describe(&pair->queue, &runs, &r.share);
     pair->saved_bytes = write_record(t, pair->group, r, true);
     pair->queue.has_changed = pair->queue.has_leased = false;
@@ -116,15 +117,30 @@ static void remove_pair(struct share_table *t, struct share_pair *pair) {
 }
 
 struct share_pair *share_table_place(struct share_table *t, struct share_group *g, const char *log,
-                                     uint64_t log_id, uint64_t offset) {
+                                     uint64_t log_id, uint64_t offset, int64_t n_partitions) {
     struct share_pair *pair = share_table_pair(g, log_id);
     if (!pair && !share_table_has_room(t, sizeof *pair)) return NULL;
     if (pair) remove_pair(t, pair);
     pair = add_pair(t, g, slice_of_text(log), log_id);
+    pair->n_partitions = n_partitions;
     pair->queue.next_offset = offset;
     save(t, pair);
     pair->placed_bytes = pair->saved_bytes;
     return share_table_pair(g, log_id);
+}
+
+bool share_group_precedes(const struct share_group *g, uint64_t first_id, const char *log,
+                          uint64_t log_id) {
+    struct slice topic = {0}, other = {0};
+    uint64_t index = 0;
+    (void)topics_split_name(log, &topic, &index);
+    for (size_t i = pair_index(g, first_id), end = pair_index(g, log_id); i < end; i++) {
+        const struct share_pair *pair = g->pairs.items[i];
+        if (pair->n_partitions > (int64_t)index) continue;
+        (void)topics_split_name(pair->log, &other, &(uint64_t){0});
+        if (slice_compare(topic, other) == 0) return true;
+    }
+    return false;
 }
 
 bool share_table_forget(struct share_table *t, struct share_group *g, uint64_t log_id) {
@@ -175,14 +191,14 @@ static void remove_session(struct share_table *t, struct share_group *g, size_t 
 }
 
 void share_table_close(struct share_table *t, struct share_group *g, struct slice member,
-                       uint64_t now_ms) {
+                       enum share_use use, uint64_t now_ms) {
     size_t at;
     const struct share_session *s = sorted_search(g->sessions.items, g->sessions.n, member, &at);
     if (!s) return;
     for (size_t i = 0; i < g->pairs.n; i++) {
         struct share_pair *pair = g->pairs.items[i];
         if (!pair->is_busy) continue;
-        share_queue_release_all(&share_table_pair(g, pair->log_id)->queue, s->token,
+        share_queue_release_all(&share_table_pair(g, pair->log_id)->queue, s->token, use,
                                 share_time(now_ms));
         share_table_note(t, pair);
     }
@@ -194,7 +210,7 @@ void share_table_disconnect(struct share_table *t, uint64_t connection, uint64_t
         struct share_group *g = t->groups.items[i];
         for (size_t k = g->sessions.n; k-- > 0;)
             if (g->sessions.items[k]->connection == connection)
-                share_table_close(t, g, g->sessions.items[k]->member, now_ms);
+                share_table_close(t, g, g->sessions.items[k]->member, SHARE_RELEASE, now_ms);
     }
 }
 
@@ -370,6 +386,7 @@ static void load_record(struct share_table *t, const struct group_record *r, uin
             now_ms + (uint64_t)r->share_member.session_ms;
     if (r->kind != RECORD_SHARE) return;
     struct share_pair *pair = add_pair(t, g, r->share.log, r->log_id);
+    pair->n_partitions = r->share.n_partitions;
     share_queue_load(&pair->queue, &r->share, share_time(now_ms));
     share_table_note(t, pair);
 }

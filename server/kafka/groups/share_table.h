@@ -19,6 +19,7 @@ struct share_pair {
     struct share_group *group;
     uint64_t log_id;
     struct share_queue queue;
+    int64_t n_partitions;      /* see stored_share */
     uint64_t settings_version; /* of the queue's policy */
     /* The journal's committed_bytes from which its first, and its last record is committed. */
     uint64_t placed_bytes, saved_bytes;
@@ -116,7 +117,11 @@ int64_t share_table_next_epoch(struct share_table *t, struct share_group *g);
 struct share_pair *share_table_pair(const struct share_group *g, uint64_t log_id);
 /* Adds or replaces a queue, which begins at that offset. */
 struct share_pair *share_table_place(struct share_table *t, struct share_group *g, const char *log,
-                                     uint64_t log_id, uint64_t offset);
+                                     uint64_t log_id, uint64_t offset, int64_t n_partitions);
+/* Returns true if the group had a queue of the topic before that got this partition. first_id is
+ * the log id of its first partition. */
+bool share_group_precedes(const struct share_group *g, uint64_t first_id, const char *log,
+                          uint64_t log_id);
 /* Returns false if the group has no queue for that log. */
 bool share_table_forget(struct share_table *t, struct share_group *g, uint64_t log_id);
 /* Stores the changes of a queue, and wakes the requests that need them. Must follow each use. */
@@ -130,9 +135,10 @@ struct share_session *share_table_open(struct share_table *t, struct share_group
 /* Replaces the places of a session by a copy. Returns false at the limit. */
 bool share_table_set_places(struct share_table *t, struct share_session *s,
                             const struct share_place *places, size_t n);
-/* Ends the session of a member, if it has one, and releases its records. */
+/* Ends the session of a member, if it has one, and releases its records: with SHARE_RETURN if the
+ * member has closed it, or else with SHARE_RELEASE. */
 void share_table_close(struct share_table *t, struct share_group *g, struct slice member,
-                       uint64_t now_ms);
+                       enum share_use use, uint64_t now_ms);
 void share_table_disconnect(struct share_table *t, uint64_t connection, uint64_t now_ms);
 
 void share_group_wait(struct share_group *g, struct share_wait *wait, struct connection *c);

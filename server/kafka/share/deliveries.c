@@ -103,7 +103,9 @@ static enum step search_start(struct request *r) {
 /* The start must be durable before any reply. Otherwise the next leader could begin later. */
 static struct share_pair *place(struct request *r, struct share_table *t, struct share_group *g,
                                 struct partition *p, uint64_t offset) {
-    struct share_pair *pair = share_table_place(t, g, p->log, p->log_id, offset);
+    const struct sharing *x = r->state;
+    struct share_pair *pair = share_table_place(t, g, p->log, p->log_id, offset,
+                                                x->places[present(x)].topic.n_partitions);
     if (!pair) request_log_refusal(r, p->log, SHARES_ARE_FULL);
     if (!pair) p->error = KAFKA_STORAGE_ERROR;
     return pair;
@@ -137,12 +139,14 @@ static step_fn *look(struct request *r, struct share_table *t, struct share_grou
     struct partition *p = &x->fetch.list.items[present(x)];
     if (p->error || !s->is_fetched) return NULL;
     struct share_pair *pair = share_table_pair(g, p->log_id);
-    if (!pair && x->settings.start >= 0) {
-        x->search =
-            (struct time_search){.time_ms = (int64_t)(clock_wall_us() / 1000) - x->settings.start};
+    /* The setting would skip the records that a new partition has got before this fetch. */
+    const bool is_new = !pair && share_group_precedes(g, s->topic.first_id, p->log, p->log_id);
+    const int64_t start = is_new ? SHARE_EARLIEST : x->settings.start;
+    if (!pair && start >= 0) {
+        x->search = (struct time_search){.time_ms = (int64_t)(clock_wall_us() / 1000) - start};
         return search_start;
     }
-    if (!pair) pair = place(r, t, g, p, x->settings.start == SHARE_LATEST ? p->end_offset : 0);
+    if (!pair) pair = place(r, t, g, p, start == SHARE_LATEST ? p->end_offset : 0);
     if (!pair) return NULL;
     coordinator_await(r, pair->placed_bytes);
     share_queue_drop_before(&pair->queue, p->start_offset);

@@ -190,7 +190,7 @@ static enum step serve_alteration(struct request *r, struct tables *all) {
         if (partitions_find_log(r, p) && offset < -1) p->error = KAFKA_INVALID_REQUEST;
         if (!p->error && offset == -1) (void)share_table_forget(&all->shares, g, p->log_id);
         if (!p->error && offset >= 0 &&
-            !share_table_place(&all->shares, g, p->log, p->log_id, (uint64_t)offset)) {
+            !share_table_place(&all->shares, g, p->log, p->log_id, (uint64_t)offset, 0)) {
             p->error = KAFKA_GROUP_MAX_SIZE_REACHED;
             result->error_message = slice_of_text(SHARES_ARE_FULL);
         }

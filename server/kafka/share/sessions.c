@@ -103,8 +103,14 @@ static void name_places(struct request *r) {
         const bool is_same = i && !memcmp(&p[-1].topic_id, &p->topic_id, sizeof p->topic_id);
         const struct topic_log *first =
             r->topics && !is_same ? topics_find_id(r->topics, p->topic_id) : NULL;
-        if (is_same) p->topic = p[-1].topic;
-        if (first) p->topic = request_copy(r, slice_of_text(first->name));
+        if (is_same) {
+            p->topic = p[-1].topic;
+            s->topic = s[-1].topic;
+        } else if (first) {
+            p->topic = request_copy(r, slice_of_text(first->name));
+            s->topic.first_id = first->id;
+            s->topic.n_partitions = (int64_t)topics_count_partitions(first);
+        }
         s->in.partition_max_bytes = INT32_MAX;
         partitions_name(r, p, ACL_READ);
     }
@@ -153,7 +159,7 @@ static enum step advance_session(struct request *r, struct tables *all) {
     const struct share_refusal refusal =
         share_groups_find(r, all, x->in.group_id, epoch == OPENS, &g);
     if (!g && epoch == OPENS) return fail(r, refusal.error, refusal.text);
-    if (epoch == OPENS) share_table_close(t, g, x->in.member_id, r->c->now_ms);
+    if (epoch == OPENS) share_table_close(t, g, x->in.member_id, SHARE_RELEASE, r->c->now_ms);
     struct share_session *session = epoch == OPENS
                                         ? share_table_open(t, g, x->in.member_id, r->c->number)
                                     : g ? share_table_session(g, x->in.member_id)
@@ -181,7 +187,8 @@ static enum step acknowledge(struct request *r, struct share_table *t, struct sh
     share_group_configure(g, &x->settings);
     acknowledgements_apply(r, t, g);
     x->phase = SHARING_LOOKS;
-    if (x->in.share_session_epoch == CLOSES) share_table_close(t, g, x->in.member_id, r->c->now_ms);
+    if (x->in.share_session_epoch == CLOSES)
+        share_table_close(t, g, x->in.member_id, SHARE_RETURN, r->c->now_ms);
     if (journal_mark(t->journal) > mark)
         return x->taker.n_left ? coordinator_resume_committed(r) : STEP_DONE;
     if (r->has_recent_index) return coordinator_confirm(r);

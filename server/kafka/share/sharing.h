@@ -17,6 +17,10 @@ struct sharing_place {
     struct share_place place;                  /* must be the first field */
     const struct kafka_share_partition *named; /* NULL: only the session has it */
     bool is_fetched;
+    struct {
+        uint64_t first_id; /* of its first log */
+        int64_t n_partitions;
+    } topic;
     struct share_refusal acknowledged;
     struct kafka_fetch_partition in; /* for fetch_read */
     uint64_t vain_offset;            /* plus 1: the store had nothing there; 0: none */

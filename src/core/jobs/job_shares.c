@@ -233,18 +233,22 @@ void share_queue_use(struct share_queue *q, uint64_t offset, uint64_t token, enu
     static const enum lease_use uses[] = {
         [SHARE_GAP] = LEASE_DONE,        [SHARE_ACCEPT] = LEASE_DONE,
         [SHARE_RELEASE] = LEASE_RELEASE, [SHARE_REJECT] = LEASE_RELEASE,
-        [SHARE_RENEW] = LEASE_RENEW,     [SHARE_UNSENT] = LEASE_UNUSED};
+        [SHARE_RENEW] = LEASE_RENEW,     [SHARE_UNSENT] = LEASE_UNUSED,
+        [SHARE_RETURN] = LEASE_RELEASE};
     struct work_lease lease = {offset + 1, token, uses[use], .no_retry = use == SHARE_REJECT};
     if (!is_leased_to(job_at(q, offset), token)) return;
     if (lease.no_retry) lease.reason = slice_of_text(REJECTED);
     job_lease_use(&q->window, &lease, NULL, now);
+    struct job *job = use == SHARE_RETURN ? job_at(q, offset) : NULL;
+    if (job && job->due_ms) job_expire(&q->window, job, now);
     q->has_changed |= use != SHARE_RENEW;
 }
 
-void share_queue_release_all(struct share_queue *q, uint64_t token, struct job_time now) {
+void share_queue_release_all(struct share_queue *q, uint64_t token, enum share_use use,
+                             struct job_time now) {
     for (const struct job *job = job_table_first(&q->window.table, SET_LEASED); job;
          job = job_table_after(&q->window.table, SET_LEASED, job->state.seq))
-        share_queue_use(q, offset_of(job), token, SHARE_RELEASE, now);
+        share_queue_use(q, offset_of(job), token, use, now);
 }
 
 void share_queue_expire(struct share_queue *q, struct job_time now) {

@@ -58,7 +58,15 @@ void share_queue_take(struct share_queue *q, struct share_span span,
 
 /* ---- The end of leases */
 
-enum share_use { SHARE_GAP, SHARE_ACCEPT, SHARE_RELEASE, SHARE_REJECT, SHARE_RENEW, SHARE_UNSENT };
+enum share_use {
+    SHARE_GAP,
+    SHARE_ACCEPT,
+    SHARE_RELEASE,
+    SHARE_REJECT,
+    SHARE_RENEW,
+    SHARE_UNSENT,
+    SHARE_RETURN /* a release without the backoff: the job may not have begun */
+};
 
 /* Returns the offset of the first record that is not finished. */
 uint64_t share_queue_start(struct share_queue *q);
@@ -67,7 +75,8 @@ bool share_queue_is_held(const struct share_queue *q, struct share_span span, ui
 /* Does nothing unless the token has leased the record. */
 void share_queue_use(struct share_queue *q, uint64_t offset, uint64_t token, enum share_use use,
                      struct job_time now);
-void share_queue_release_all(struct share_queue *q, uint64_t token, struct job_time now);
+void share_queue_release_all(struct share_queue *q, uint64_t token, enum share_use use,
+                             struct job_time now);
 void share_queue_expire(struct share_queue *q, struct job_time now);
 /* Ends the parked jobs, unless they are to become dead letters. */
 void share_queue_settle(struct share_queue *q);
