@@ -265,7 +265,7 @@ static void write_letters(struct share_letters *l) {
 static void run(struct chore *chore) {
     struct share_letters *l =
         (struct share_letters *)(void *)((char *)chore - offsetof(struct share_letters, chore));
-    const int question = l->question;
+    const unsigned question = l->question;
     chore_plan(chore, READ_BULK, clock_mono_ms() + RETRY_MS / 10);
     if (question && !atomic_exchange(&l->is_answered, false)) return;
     l->question = ASKS_NOTHING;
