@@ -54,6 +54,17 @@ def test_reads_stop_before_an_open_transaction_and_name_it(t):
     equal([r["value"] for r in c.cli("--log", "a", "scan").ok().json[:-1]], [*"0236"], "the view")
 
 
+def test_a_waiting_reader_gets_no_records_that_were_deleted_meanwhile(t):
+    c = kafka_cluster(t)
+    k = connect(c).create("a")
+    late = Producer(k).init().write("a", "k=0 k=1 k=2")
+    call = Logs(t, c[1]).open("Read", log="a", follow=True)
+    equal(list(next(call).records), [], "the records before the commit")
+    equal(k.cut("a", 2), (0, 2), "the deletion")
+    late.commit()
+    fails(lambda: followed(call, 1), "OUT_OF_RANGE")
+
+
 def test_each_command_names_the_transaction_at_a_follower(t):
     c, _, _ = held(t, 3, cleanup_policy="compact")
     node, end = c.others(c.leader())[0], c.status()["commit_seq"]

@@ -332,6 +332,9 @@ static replog_status gather_locked(struct live *l, struct round *round) {
         /* The task neither waits for the archive, nor announces gaps between carried blocks. */
         if (status == REPLOG_OK && (l->id ? b.is_pending : !l->source.wal))
             status = REPLOG_UNAVAILABLE;
+        /* Only a reader with a hold may get deleted records, which a transaction has held back. */
+        if (status == REPLOG_OK && read_source_shown_seq(&l->source, &b) > round->end_seq)
+            status = REPLOG_OUT_OF_RANGE;
         if (status != REPLOG_OK) break;
         searched_bytes += b.header.length;
         round->is_end = b.is_end;
