@@ -73,6 +73,7 @@ void sim_watch_up(struct sim_member *m) {
     uint64_t certain = w->n_truth ? w->truth[w->n_truth - 1].end.seq : 0;
     if (w->lost && r->claimed_seq > certain) r->claimed_seq = certain;
     r->earlier_seq = r->claimed_seq;
+    r->erased_seq = 0;
     r->apart = false;
     r->read_seq = 0;
     r->blind = false;
