@@ -312,6 +312,7 @@ def test_a_damaged_log_of_the_only_member_can_be_listed_and_deleted(t: Test) -> 
     c[1].start()
     c.ready()
     equal([log["lag"] for log in c.cli("log", "list").ok().json], [0, 1], "the lags")
+    c.cli("--log", "damaged", "read", call_ms=1000).fails()
     wait(lambda: "store_damaged" in c[1].log(), 10, "the damage is reported")
     equal([(one["lag"], one.get("waiting")) for one in c.cli(
         "--log", "damaged", "consumer", "list").ok().json], [(1, None), (1, 1)], "the consumers")

@@ -3,7 +3,6 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "base/check.h"
 #include "core/jobs/job_shares.h"
 #include "kafka/setting_rows.h"
 #include "kafka/topic_id.h"
@@ -46,6 +45,11 @@ struct sharer {
 
 /* ---- The rules */
 
+/* The topic may begin at any offset, and gets fewer than MOST_RECORDS. */
+static struct entry *entry_of(int64_t offset) {
+    return &ledger.entries[offset % MOST_RECORDS];
+}
+
 /* Two sessions that have outlived a conflict have both held its record. */
 static void note_alive(struct sharer *s, uint64_t sent_us) {
     ledger.alive_us[s->session] = sent_us;
@@ -60,8 +64,7 @@ static void note_alive(struct sharer *s, uint64_t sent_us) {
 
 static void note_delivery(struct sharer *s, int64_t offset, uint64_t sent_us) {
     struct sim *sim = s->k.t->sim;
-    CHECK(offset < MOST_RECORDS);
-    struct entry *e = &ledger.entries[offset];
+    struct entry *e = entry_of(offset);
     if (e->accepted_us && e->accepted_us < sent_us && !sim_has_lost(sim))
         sim_fail(sim, "[share-accepted] offset %" PRId64 " is delivered after its acceptance",
                  offset);
@@ -109,7 +112,7 @@ static void hold(struct sharer *s, const struct kafka_acquired_partition *p, uin
 /* Decides about the records of the last reply. */
 static void decide(struct sharer *s) {
     for (size_t i = 0; i < s->n_held; i++) {
-        struct entry *e = &ledger.entries[s->held[i].first_offset];
+        struct entry *e = entry_of(s->held[i].first_offset);
         const uint64_t dice = s->accepts_all ? 9 : sim_tenant_pick(s->k.t, 0, 9);
         s->types[i].value = dice == 0 ? SHARE_REJECT : dice < 3 ? SHARE_RELEASE : SHARE_ACCEPT;
         e->may_be_finished |= s->types[i].value != SHARE_RELEASE;
@@ -144,7 +147,7 @@ static bool fetch(struct sharer *s, bool only_looks) {
     note_alive(s, sent_us);
     for (size_t i = 0; i < partition.acknowledgement_batches.n && !p->acknowledge_error_code; i++)
         if (s->types[i].value == SHARE_ACCEPT)
-            ledger.entries[s->held[i].first_offset].accepted_us = t->sim->now_us;
+            entry_of(s->held[i].first_offset)->accepted_us = t->sim->now_us;
     if (!only_looks) hold(s, p, sent_us);
     return true;
 }
@@ -214,6 +217,6 @@ void sim_kafka_verify_shares(struct sim_tenant *t) {
         if (earliest < 0) sim_thread_sleep(200000);
     }
     for (int64_t offset = earliest; offset >= 0 && offset < end && !sim_has_lost(sim); offset++)
-        if (!ledger.entries[offset].may_be_finished)
+        if (!entry_of(offset)->may_be_finished)
             sim_fail(sim, "[share-lost] offset %" PRId64 " has ended without a consumer", offset);
 }
