@@ -33,6 +33,7 @@ class Shares(Sequence):
 
     def run(self):
         self.group, self.end, self.consumers = f"shared{next(_numbers)}", 0, []
+        self.batch_ends = [0]
         super().run()
         for consumer in self.consumers:
             self.ask("ShareAcknowledge", "last", **self.session(consumer) | {
@@ -85,6 +86,7 @@ class Shares(Sequence):
     def produce(self):
         records = [Record(b"k", b"v%d" % i, (), PAST) for i in range(random.randint(1, 4))]
         self.end += len(records)
+        self.batch_ends.append(self.end)
         self.ask("Produce", version=9, acks=-1, timeout_ms=TIMEOUT_MS,
                  topic_data=topics_of([("a", 0)], lambda _: {"records": batch(records)}))
 
@@ -143,12 +145,13 @@ class Shares(Sequence):
             self.ask("ShareGroupHeartbeat", case, **self.ids(consumer) | fields)
 
     def cut(self):
-        """Kafka notices the new start with a fetch that needs an earlier record."""
+        """Kafka notices the new start with a fetch that needs an earlier record. Unlike replog, it
+        delivers the deleted part of a batch, so the cut lies between two."""
         for consumer in self.consumers:
             while consumer.held:
                 self.acknowledge(consumer)
         self.ask("DeleteRecords", timeout_ms=TIMEOUT_MS, topics=topics_of(
-            [("a", 0)], lambda _: {"offset": random.randint(0, self.end)}))
+            [("a", 0)], lambda _: {"offset": random.choice(self.batch_ends)}))
         self.produce()
         self.fetch()
         self.acknowledge(max(self.consumers, key=lambda c: len(c.held)))
