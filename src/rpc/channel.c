@@ -276,7 +276,8 @@ void rpc_channel_stop_dialling(struct rpc_channel *channel) {
     struct rpc_conn *conn = peek_conn(channel);
     if (!conn) return;
     mutex_lock(&conn->mu);
-    if (conn->state < CONN_OPEN)
+    /* Until it has timers, the connection belongs to the thread that is about to dial. */
+    if (conn->state < CONN_OPEN && conn->has_timers)
         conn_fail(conn, REPLOG_UNAVAILABLE, "another member has answered sooner");
     mutex_unlock(&conn->mu);
     conn_unref(conn);

@@ -212,6 +212,32 @@ static void test_only_calls_that_expect_a_message_need_pings(void **state) {
     rpc_call_unref(call);
 }
 
+static atomic_bool is_stopping;
+
+static void *stop_dialling(void *channel) {
+    for (is_stopping = true; is_stopping;) rpc_channel_stop_dialling(channel);
+    return NULL;
+}
+
+static void test_another_thread_may_stop_a_connection_at_any_time(void **state) {
+    (void)state;
+    start(&(struct rpc_server_options){0});
+    unsigned n_started = 0;
+    for (int i = 0; i < 300; i++) {
+        struct rpc_channel *channel = open_channel(0);
+        struct thread thread;
+        assert_int_equal(thread_start(&thread, "stop", stop_dialling, channel, NULL), REPLOG_OK);
+        while (!is_stopping) thread_sleep_ms(1);
+        struct rpc_call *call = rpc_start(channel, PATH("Read"), 0, &handlers, NULL);
+        is_stopping = false;
+        thread_join(thread);
+        rpc_channel_close(channel);
+        assert_non_null(call);
+        rpc_call_unref(call);
+        assert_int_equal(n_closed, ++n_started);
+    }
+}
+
 int main(void) {
 #define T(f) cmocka_unit_test_teardown(f, tear_down)
     static const struct CMUnitTest tests[] = {
@@ -219,6 +245,7 @@ int main(void) {
         T(test_the_client_that_reads_nothing_for_longest_makes_room),
         T(test_paused_streams_share_the_memory),
         T(test_the_reserves_of_paused_streams_leave_room_for_a_large_message),
-        T(test_only_calls_that_expect_a_message_need_pings)};
+        T(test_only_calls_that_expect_a_message_need_pings),
+        T(test_another_thread_may_stop_a_connection_at_any_time)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -18,6 +18,7 @@ from kafka_wire import DENIED, EARLIEST, Record, batch
 
 NAMES = "pay", "payroll", "other"
 MISSING, DOOMED, CLASSIC, CONSUMERS = "pay-missing", "pay-doomed", "pay-classic", "pay-consumers"
+SHARED = "pay-shared"
 ASKED = *NAMES, MISSING
 PLACES = [(name, 0) for name in ASKED]
 REFUSALS = {29, 30, 31, 53}
@@ -25,7 +26,7 @@ NEED_NO_RIGHT = {"ApiVersions", "SaslHandshake", "SaslAuthenticate", "CreateDele
                  "RenewDelegationToken", "ExpireDelegationToken", "DescribeDelegationToken",
                  "DescribeCluster", "ListGroups", "ListTransactions"}  # the last three filter
 # These values drift apart, so only their presence counts.
-DRIFTING = {"base_offset", "high_watermark", "last_stable_offset", "offset", "end_offset",
+DRIFTING = {"base_offset", "high_watermark", "last_stable_offset", "offset", "end_offset", "lag",
             "producer_epoch", "member_epoch", "group_epoch", "assignment_epoch"}
 MEANINGFUL = {
     TOPIC: (READ, WRITE, CREATE, DELETE, ALTER, DESCRIBE, DESCRIBE_CONFIGS, ALTER_CONFIGS),
@@ -123,8 +124,8 @@ class Matrix(Sequence):
         for row in rows():
             print("---- ACLs:", [tuple(entry.values()) for entry in row], file=self.pair.trace)
             self.restore(row)
-            for probes in (self.records, self.groups, self.transactions, self.settings,
-                           self.cluster, self.topics, self.rights):
+            for probes in (self.records, self.groups, self.shares, self.transactions,
+                           self.settings, self.cluster, self.topics, self.rights):
                 probes()
         self.revoke_in_a_session()
         self.subscribe_to_a_pattern()
@@ -177,6 +178,7 @@ class Matrix(Sequence):
         self.manage("DeleteAcls", 3, filters=[EVERY_ACL])
         self.manage("CreateAcls", 3, creations=[*row, on(TOPIC, READ, principal="User:eve")])
         self.manage("ConsumerGroupHeartbeat", 1, **self.joining())
+        self.manage("AlterShareGroupOffsets", 0, group_id=SHARED, topics=self.starts(PLACES[:-1]))
         self.pair.settle()
         check(self.pair.topics.keys() == {*NAMES, DOOMED}, "the servers have different topics")
 
@@ -198,6 +200,9 @@ class Matrix(Sequence):
 
     def offsets(self, places):
         return topics_of(places, lambda _: {"committed_offset": 1, "committed_metadata": "m"})
+
+    def starts(self, places):
+        return topics_of(places, lambda _: {"start_offset": 0})
 
     def joining(self):
         return {"group_id": CONSUMERS, "member_id": "m", "rebalance_timeout_ms": LONG_MS,
@@ -240,6 +245,22 @@ class Matrix(Sequence):
         self.probe("ConsumerGroupDescribe", group_ids=[CONSUMERS, *ASKED],
                    include_authorized_operations=1)
         self.probe("ConsumerGroupHeartbeat", **self.joining())
+
+    def shares(self):
+        member = {"group_id": SHARED, "member_id": "m"}
+        places = [{"topic_id": self.pair.topics[name][0], "partitions": [{}]} for name in NAMES]
+        self.probe("ShareGroupHeartbeat", **member, member_epoch=1, subscribed_topic_names=NAMES)
+        self.probe("ShareGroupDescribe", group_ids=[SHARED, MISSING],
+                   include_authorized_operations=1)
+        for api, more in (("ShareFetch", {"share_session_epoch": 0, "max_bytes": 0}),
+                          ("ShareAcknowledge", {"share_session_epoch": -1})):
+            both = self.probe(api, "a user", **member, **more, topics=places)
+            equal(errors(both.replog), errors(both.kafka), f"the errors of {api}")
+        for asked in (topics_of(PLACES[:-1]), None):
+            self.probe("DescribeShareGroupOffsets", groups=[{"group_id": SHARED, "topics": asked}])
+        self.probe("AlterShareGroupOffsets", "a user", group_id=SHARED, topics=self.starts(PLACES))
+        self.probe("DeleteShareGroupOffsets", group_id=SHARED,
+                   topics=[{"name": name} for name in ASKED])
 
     def transactions(self):
         name, places = one_of(*NAMES), [("pay", 1), ("other", 1)]
