@@ -161,7 +161,7 @@ class Actions:
         def await_answer(password, refusal):
             def is_as_expected():
                 got = self.c.test.run("env", f"REPLOG_TOKEN=guest:{password}", self.c.replog, "-e",
-                                      node.address, *self.keys.options(None), "--log", "state",
+                                      node.address, *self.keys.options(None), "--log", "state#0",
                                       "get", "--stale", "1")
                 return refusal in got.text if refusal else got.rc == 0
 
