@@ -35,7 +35,7 @@ from traffic import (
 LEAST_MINUTES = 3  # retention and compaction need this time
 LEVEL_MINUTES = 120  # a shorter run is still filling its buffers in the second quarter
 SAMPLE_S = 5
-DAMAGE_EVENTS = "(scrub|read)_found_damage|store_damaged|damaged_(log|store)_set_aside"
+DAMAGE_EVENTS = "(scrub|read)_found_damage|store_(damaged|has_gap)|damaged_(log|store)_set_aside"
 
 
 def draw_plan(minutes):
