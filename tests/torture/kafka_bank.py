@@ -14,7 +14,7 @@ import zlib
 from bank import PARTITIONS, TELLERS, Bank, Teller
 from common import Loss, Torture, sound, timed, wait
 from kafka_clients import BROKERS, PATIENCE_S, PORT, Client, KafkaLoop
-from kafka_delays import APIS, Delays
+from kafka_delays import APIS, Delays, listen
 from kafka_wire import Connection
 
 KINDS, DESKS = ("Java", "librdkafka", "franz-go"), 2
@@ -44,7 +44,7 @@ class BankLoop(KafkaLoop):
         self.commands = {kind: TELLERS[kind]() for kind in KINDS}
         super().__init__(t)
         self.delays, self.producers = Delays(random.Random(t.rng.getrandbits(48))), []
-        self.proxies = {node.id: self.delays.listen((node.host, PORT))
+        self.proxies = {node.id: listen(self.delays.serve, (node.host, PORT))
                         for node in self.cluster.nodes}
         for node in self.cluster.nodes:
             node.extra += ["--kafka-advertise", self.proxies[node.id]]

@@ -9,6 +9,7 @@ import contextlib
 import random
 import socket
 import threading
+from collections.abc import Callable
 
 APIS = {0: "Produce", 24: "AddPartitionsToTxn", 25: "AddOffsetsToTxn", 26: "EndTxn",
         28: "TxnOffsetCommit"}
@@ -17,6 +18,17 @@ WAIT_S = 60
 
 def in_background(function, *args) -> None:
     threading.Thread(target=function, args=args, daemon=True).start()
+
+
+def listen(serve: Callable[[socket.socket, tuple[str, int]], None], member: tuple[str, int]) -> str:
+    """Returns the address of a proxy for that member."""
+    def accept() -> None:
+        while True:
+            in_background(serve, listener.accept()[0], member)
+
+    listener = socket.create_server(("127.0.0.1", 0))
+    in_background(accept)
+    return f"127.0.0.1:{listener.getsockname()[1]}"
 
 
 def hang_up(*sockets: socket.socket) -> None:
@@ -42,16 +54,6 @@ class Delays:
         self.shares: dict[str, float] = {}  # of the requests of each API that are delayed
         self.held: dict[str, Held] = {}  # by client id
         self.answered: dict[tuple[str, str], int] = collections.Counter()  # by kind and API
-
-    def listen(self, member: tuple[str, int]) -> str:
-        """Returns the address of a proxy for that member."""
-        def accept() -> None:
-            while True:
-                in_background(self.serve, listener.accept()[0], member)
-
-        listener = socket.create_server(("127.0.0.1", 0))
-        in_background(accept)
-        return f"127.0.0.1:{listener.getsockname()[1]}"
 
     def judge(self, client: str, api: str) -> Held | None:
         """Returns None if a request may pass. An earlier one that is due has arrived by then."""

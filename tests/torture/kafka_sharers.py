@@ -18,7 +18,7 @@ from collections.abc import Iterator
 
 from common import Loss, Torture, check, sound, timed, wait
 from kafka_clients import BROKERS, PATIENCE_S, PORT, TOPIC, KafkaLoop, Producer
-from kafka_delays import hang_up, in_background
+from kafka_delays import hang_up, in_background, listen
 from kafka_messages import Codec, Message, served_apis
 from kafka_shares import ACCEPT, REJECT, RENEW, configure, share_offsets
 from kafka_wire import NOT_LEADER, Connection
@@ -65,15 +65,6 @@ class Tap:
         self.deliveries: dict[Place, list[Delivery]] = collections.defaultdict(list)
         self.finished: set[Place] = set()  # a consumer has sent an acceptance or a rejection
         self.confirmed_s: dict[Place, float] = {}  # the first confirmation of one
-
-    def listen(self, member: tuple[str, int]) -> str:
-        def accept() -> None:
-            while True:
-                in_background(self.serve, listener.accept()[0], member)
-
-        listener = socket.create_server(("127.0.0.1", 0))
-        in_background(accept)
-        return f"127.0.0.1:{listener.getsockname()[1]}"
 
     def note_request(self, request: Message, now_s: float) -> None:
         for place, kind in acknowledgements(request):
@@ -157,7 +148,8 @@ class ShareLoop(KafkaLoop):
         super().__init__(t)
         self.tap, self.consumers = Tap(), []
         self.sharers: list[tuple[str, ShareConsumer]] = []  # including the killed ones
-        self.proxies = {node.id: self.tap.listen((node.host, PORT)) for node in self.cluster.nodes}
+        self.proxies = {node.id: listen(self.tap.serve, (node.host, PORT))
+                        for node in self.cluster.nodes}
         for node in self.cluster.nodes:
             node.extra += ["--kafka-advertise", self.proxies[node.id]]
 
