@@ -1,4 +1,14 @@
-"""Measures replog-import, and MirrorMaker, with one real broker of Kafka as the source."""
+"""Measures replog-import, and MirrorMaker, with one real broker of Kafka as the source.
+
+Records have 1 KiB. --import-gib chooses the sizes before `finish`, whose target has one member.
+Memory is the peak of the resident set. The JSON has batches of 64 records with zstd, and both
+programs compress it again. Its rate counts the values before compression. Processor time includes
+the start of a program, but no server.
+- replog-import is timed from its start, until it has also compared all records. `finish` includes
+  the 10 s of --still.
+- MirrorMaker is timed from its first copied record to its last. It has the recipe of docs/examples,
+  a task for each core, and the heap of Kafka's script.
+"""
 
 import argparse
 import contextlib

@@ -1,4 +1,14 @@
-"""The loads of kafka_port.py that count bytes or processor time, or use limited links."""
+"""The loads of kafka_port.py that count bytes or processor time, or use limited links.
+
+- prepared batches: 5 s of batches of 1,000 that were compressed in advance, five in flight on one
+  connection.
+- 100 Mbit/s: each direction between two hosts has that rate.
+- bytes of a record: IP packets, du and the kernel's write_bytes for 400,000 records.
+- search by time: the bytes that the leader reads with system calls. Kafka maps its index, which
+  does not count.
+- idle partitions: the requests and replies of franz-go, which writes and reads one record at a
+  time.
+"""
 
 import math
 import time

@@ -1,4 +1,13 @@
-"""The rows of kafka_port.py with TLS, passwords and ACLs. peers/load/logins.go has their loads."""
+"""The rows of kafka_port.py with TLS, passwords and ACLs. peers/load/logins.go has their loads.
+
+- ACLs: franz-go with TLS and records of 100 bytes: 4 s of single appends, then 2 s of fetches of 16
+  KiB. Without ACLs, the client has an administrator's certificate; otherwise it uses SCRAM, and
+  owns a tenth of them.
+- logins: 1,000 connected clients of franz-go with TLS and SCRAM each append once after a SIGKILL. A
+  second election fails the load. Kafka's brokers replicate without TLS.
+- guesses: each connection sends a wrong password to the leader, and connects again after the
+  refusal. Their program has the lowest priority. Any election fails the load.
+"""
 
 import math
 import pathlib

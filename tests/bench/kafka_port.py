@@ -330,7 +330,8 @@ def rolling(s: systems.Peer) -> Iterator[tuple[str, float]]:
 
 
 def joining(s: systems.Peer) -> Iterator[tuple[str, float]]:
-    """peers/load/joining.go has the method."""
+    """peers/load/joining.go has the method. Each partition gets a record every 250 ms, which is
+    thus the shortest pause."""
     n = max(math.ceil(100 * s.o.scale), 2)
     report = s.run(0, "--members", n, "--joins", math.ceil(3 * s.o.scale), "--size", 100,
                    *new_topic(s, 10 * n))

@@ -7,13 +7,10 @@ from statistics import median
 from typing import NamedTuple
 
 import brokers
-import costs
 import disks
-import imports
 import kafka_port
 import loads
 import quotas
-import repairs
 import standby
 from figures import MEASURED, Table, replace_files
 from machine import say
@@ -85,15 +82,10 @@ HEADLINES = Published("headlines", [kind.name for kind in COMPARED], [
     headline("256", "costs", loads.MEMORY, "MiB")])
 IN_README = (loads.APPENDS["one"][4], loads.APPENDS["batches"][4], loads.REPLAY.format("disk"),
              f"{loads.PAUSE}, ms", f"{loads.MEMORY}, MiB")
-THREADS = Published("busiest-threads", ["threads"],
-                    [Row("", "threads", row, [*costs.THREADS, costs.TURNS])
-                     for row in costs.LOADS])
 TABLES = (
     HEADLINES,
     Published("kafka-clients", [brokers.GROUP], kafka_rows(
         "java-1024", "java-1024-wide", "latency-1024", "group", "commits", "crowd", "pause")),
-    Published("kafka-rates", [brokers.GROUP], kafka_rows(
-        "librdkafka-100", "librdkafka-1024", "lz4", "zstd", "prepared-lz4", "prepared-zstd")),
     Published("kafka-compacted", [brokers.GROUP], kafka_rows(
         "no-view-time", "compacted-time", "streams-no-view", "streams")),
     Published("kafka-costs", [brokers.GROUP], kafka_rows("frozen")),
@@ -107,9 +99,6 @@ TABLES = (
         for row, load in disks.LOADS.items() if not load.is_cold], rounds=1),
     Published("neighbours", ["quotas"], [
         Row("", quotas.TABLE, row, [*quotas.PORTS]) for row in quotas.ROWS], rounds=1),
-    Published("kafka-import", ["imports"], [
-        Row("", imports.TABLE, row, imports.columns_of(row), unit)
-        for row, unit in imports.UNITS.items()], rounds=1),
     Published("planning", ["recovery", "archive-reads", "job-batches", "due-timers"], [
         Row("", table, title, [MEASURED], unit, name) for table, title, unit, name in (
             ("recovery", "a follower catches up", "MiB/s",
@@ -123,19 +112,8 @@ TABLES = (
              "empty jobs of 16 workers that take 64 in a call"),
             ("extras", "1,000,000 timers that are due at once, against batches of 100",
              "per second", "timers, of a million that are due at once"))]),
-    Published("large-stores", ["repairs"], [
-        Row("", repairs.TABLE, row, [*repairs.SIZES]) for row in repairs.ROWS], rounds=1),
     Published("regions", ["standby"], [
-        Row("", standby.TABLE, row, [MEASURED]) for row in standby.ROWS], rounds=1),
-    THREADS)
-
-
-def busiest(cells: dict[str, list[float]]) -> dict[str, str]:
-    """Returns the thread with the highest median of a load, and the rate that fills its core."""
-    us, name = max((median(cells[name]), name) for name in cells if name != costs.TURNS)
-    return {"busiest thread": f"`{name}`", "µs for a record": with_range(cells[name]),
-            "µs in turns": with_range(cells[costs.TURNS]),
-            "allows records a second": number(1e6 / us)}
+        Row("", standby.TABLE, row, [MEASURED]) for row in standby.ROWS], rounds=1))
 
 
 def medians(cells: dict[str, list[float]]) -> dict[str, str]:
@@ -170,8 +148,7 @@ def with_sources(page: str, are_short: bool) -> str:
 
 def parts_of(table: Published, values: Values, machine: str) -> dict[str, str]:
     """Returns the text for each marker. The README repeats some medians of the headlines."""
-    text = markdown({row: busiest(cells) if table is THREADS
-                     else {column: with_range(cell) for column, cell in cells.items()}
+    text = markdown({row: {column: with_range(cell) for column, cell in cells.items()}
                      for row, cells in values.items()})
     machine = without_absent_peers(" ".join(machine.split()), text)
     parts = {table.name: f"{text}\n\n`tests/bench/run.sh {table.name}` on {machine}"}

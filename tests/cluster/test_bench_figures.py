@@ -142,14 +142,11 @@ def test_a_table_mixes_no_machines_and_needs_all_rounds(t):
         publish(t, "slow", "kafka-clients", [1, 2, 3])
 
 
-def test_the_tables_of_costs_have_their_markers_and_name_the_busiest_thread(t):
-    for table in ("kafka-rates", "kafka-costs", "busiest-threads"):
+def test_the_tables_of_costs_have_their_markers(t):
+    for table in ("kafka-costs", "planning"):
         page, _ = publish(t, "slow", table, [1, 2, 3])
         page += pathlib.Path(t.dir, "docs/operate/sizing.md").read_text()
         check(re.search(f"`tests/bench/run.sh {table}` on (slow|the same machine)", page), page)
-    import pages
-    equal([*pages.busiest({"wal": [1, 1, 9], "apply": [3, 4, 5], "turns": [6, 7, 8]}).values()],
-          ["`apply`", "4 (3–5)", "7 (6–8)", "250,000"], "the busiest thread")
 
 
 def test_each_table_keeps_its_machine_and_names_only_its_peers(t):
@@ -157,11 +154,11 @@ def test_each_table_keeps_its_machine_and_names_only_its_peers(t):
         return re.search(f"run.sh {table}` on (.*)", page)[1]
 
     versions = "replog 9.0, Kafka 4.4.0, NATS 2.1.3, etcd 3.7.4."
-    for table in ("kafka-rates", "kafka-large"):
+    for table in ("kafka-clients", "kafka-large"):
         page, _ = publish(t, f"slow. {versions}", table, [1, 2, 3])
-    equal(source("kafka-rates"), "slow. replog 9.0, Kafka 4.4.0.", "the first table")
+    equal(source("kafka-clients"), "slow. replog 9.0, Kafka 4.4.0.", "the first table")
     equal(source("kafka-large"), "the same machine and versions.", "the second table")
-    page, _ = publish(t, f"fast. {versions}", "kafka-rates", [1, 2, 3])
+    page, _ = publish(t, f"fast. {versions}", "kafka-clients", [1, 2, 3])
     equal(source("kafka-large"), "slow. replog 9.0, Kafka 4.4.0.", "after the first has changed")
 
 
