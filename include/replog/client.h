@@ -96,9 +96,8 @@
  * ones. If all endpoints belong to others, for example after a restore, calls fail with
  * FAILED_PRECONDITION. Open a new client then.
  *
- * Versions: before its first call to a member, a client checks that it runs version 0.8 or later.
- * It skips older ones. If all endpoints are older, calls fail at once with FAILED_PRECONDITION and
- * REPLOG_CAUSE_OLD_MEMBERS, and change nothing.
+ * Versions: a client skips members that are too old for it. If all endpoints are, calls fail at
+ * once with FAILED_PRECONDITION and REPLOG_CAUSE_OLD_MEMBERS, and change nothing.
  *
  * Positions: a seq is valid in one cluster only. Save the cluster's id with it (replog_position),
  * and a restored or new cluster refuses it instead of returning other records. */

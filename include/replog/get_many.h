@@ -35,7 +35,7 @@ replog_status replog_get_many(replog_client *log, const replog_key *keys, size_t
                               uint32_t timeout_ms, replog_value **values, uint64_t *as_of_seq,
                               replog_error *err);
 /* Returns the end of each key's TTL by the cluster's time, in microseconds since 1970. 0: the key
- * has no TTL, or was stored without its expiry, as before version 0.7. `values` and n_keys must be
+ * has no TTL, or an old release has stored it without its expiry. `values` and n_keys must be
  * those of one replog_get_many. The array is freed with `values`. */
 const uint64_t *replog_values_expiries(const replog_value *values, size_t n_keys);
 
