@@ -233,7 +233,13 @@ def arguments_of(code, at):
 
 
 def events():
-    """Events of the server above INFO that the table of log events does not explain."""
+    """Events of the server above INFO that the table of log events does not explain, and tests
+    that would still pass if an event had another name."""
+    for path in files("tests/*.py"):
+        for number, line in enumerate(path.read_text().splitlines(), 1):
+            if re.search(r"""_\w+["'] not in \S+\.log\(\)|not any\(["']\w+["'] in \S+\.log\(\)""",
+                         line):
+                yield path, number, "check the absence of an event with tests/lib/log_events.py"
     rows = re.findall(r"^\| (`.*?) \| \S", EVENTS.read_text(), re.MULTILINE)
     explained = {event for row in rows for event in re.findall(r"`(\w+)`", row)}
     for path in files("src/*.c", "server/*.c"):

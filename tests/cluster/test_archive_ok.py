@@ -12,6 +12,7 @@ import pytest
 from archives import (archiving, await_backup, await_moves, await_status, check_is_sound, load,
                       options, place, restore, restored, status)
 from harness import check, equal, sound, wait
+from log_events import check_unlogged
 from many_logs import check_content, content
 from named_logs import SMALL_WAL, Logs
 from s3_mock import MockS3, error
@@ -119,7 +120,7 @@ def test_a_stop_uploads_what_is_committed(t, order):
         if node.alive():
             equal(node.stop(), 0, "the exit status")
     sound(restore(t, where, "restored")[0].ok().json[0]["last_seq"] >= seq, "the last seq")
-    equal([n.id for n in c.nodes if "archive_incomplete" in n.log()], [], "members that warn")
+    check_unlogged(c.nodes, "archive_incomplete")
 
 
 def test_a_stop_outlasts_a_busy_service(t):

@@ -14,6 +14,7 @@ from archives import (archiving, await_backup, await_moves, await_status, check_
                       first_in_use, load, place, restore, restored, write_credentials)
 from harness import Test, check, equal, sound, wait
 from http_port import fetch
+from log_events import check_unlogged
 from many_logs import check_content, content
 from named_logs import Logs
 from s3_mock import BUCKET, KEY_ID, REGION, SECRET, MockS3, error, isolate
@@ -58,7 +59,7 @@ def test_short_pages_slow_downs_bad_replies_and_redirects_are_no_errors(t):
     await_backup(c)
     check_is_sound(c)
     check_content(t, restored(t, where, "restored")[1], wanted)
-    check("archive_failed" not in c[1].log(), "a request has failed")
+    check_unlogged([c[1]], "archive_failed")
     check({r.command for r in behind.requests} >= {"GET", "PUT"}, "both kinds were redirected")
     check(any("continuation-token" in r.query for r in front.requests), "a list had several pages")
 
@@ -130,7 +131,7 @@ def test_a_service_that_hangs_delays_neither_appends_nor_a_stop(t):
     equal(logs.seqs("old", from_seq=seq), [seq], "a local record")
     cold.cancel()
     equal(c[1].stop(), 0, "the exit status")
-    check("stop_timed_out" not in c[1].log(), "the stop has waited for the archive")
+    check_unlogged([c[1]], "stop_timed_out")
     c[1].start()
     c.ready()
     logs = Logs(t, c[1])  # the old channel may not have noticed the restart

@@ -13,6 +13,7 @@ from damage import flip, flip_a_record
 from faulty_system import FaultySystem
 from harness import Loss, check, checkpoint_of, equal, wait
 from http_port import metric
+from log_events import SET_ASIDE, check_unlogged
 from small_disks import small_disk
 
 OPTIONS = ["--segment-bytes", "1M"]
@@ -258,4 +259,4 @@ def test_a_store_of_a_newer_rocksdb_is_not_taken_for_damage(t):
         path.write_bytes(data)
     node.start()
     check_whole(c, node)
-    check("set_aside" not in node.log(), "nothing was set aside")
+    check_unlogged([node], *SET_ASIDE)

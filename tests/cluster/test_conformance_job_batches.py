@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from driven_queue import (BRIEF_MS, DELAYED, LEASED, PARKED, RENEWED_MS, Connect, Queue,
                           for_each_client)
 from harness import Test, check, equal, wait
+from log_events import check_unlogged
 from record_options import HOUR_MS, appended, put
 from work_relay import WorkRelay
 
@@ -95,7 +96,7 @@ def a_batch_keeps_its_time_limits_with_a_new_leader(t: Test, connect: Connect) -
     time.sleep(2 * BRIEF_MS / 1000)
     equal(q.states(), dict.fromkeys(seqs[:59], LEASED), "the rest of the batch")
     equal((q.rows("finish"), q.counts()), ([], (0, 0)), "lost and remaining jobs")
-    check(not any("job_parked" in c[n].log() for n in (1, 2, 3)), "a job was parked")
+    check_unlogged(c.nodes, "job_parked")
 
 
 # ---- Loops of the program

@@ -9,6 +9,7 @@ import time
 
 from harness import check, equal, needs, sound, spawn, wait
 from http_port import metric, scrape
+from log_events import check_unlogged
 from named_logs import Logs
 from raw_http2 import DATA, HEADERS, HELLO, connect, frame, request_headers
 from stock_grpc import Stub, fails, grpc, messages_of
@@ -208,7 +209,7 @@ def test_the_default_limits_follow_the_limit_of_open_files(t):
     wait(lambda: "limit=max_readers value=360" in node.log(), 20, "readers reach their limit")
     c.append("still", "possible")
     equal(metric(node, "reads_open"), 360, f"reads of {len(socks)} clients")
-    check("file_limit_low" not in node.log(), "the files are sufficient")
+    check_unlogged([node], "file_limit_low")
 
 
 def test_a_large_record_for_many_slow_readers_counts_once(t):
@@ -225,7 +226,7 @@ def test_a_large_record_for_many_slow_readers_counts_once(t):
         receive_until(sock, b"xxxx")
     time.sleep(2.5)  # the member checks its queues
     equal(metric(node, "reads_open"), n, "open reads")
-    check("_memory" not in node.log(), "no limit of memory was reached")
+    check_unlogged([node], "limit_reached", text="_memory")
 
 
 def test_forwarded_streams_use_no_memory_for_answered_appends(t):

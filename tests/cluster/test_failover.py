@@ -5,6 +5,7 @@ import threading
 import time
 
 from harness import SLOW, Appender, check, check_once, equal, wait
+from log_events import check_unlogged
 
 
 def test_a_killed_follower_catches_up(t):
@@ -222,7 +223,7 @@ def test_the_log_tells_of_roles_and_lost_connections_once(t):
     for node in c.nodes:
         lines = [line.split(" ", 2)[2] for line in node.log().splitlines() if " role=" in line]
         check(lines and len(lines) == len(set(lines)), f"each change of role once: {lines}")
-        check("refused_by_peer" not in node.log(), f"a lost connection refuses nothing: {node.log()}")
+        check_unlogged([node], "refused_by_peer")
 
 
 def test_random_faults_with_two_clients(t):

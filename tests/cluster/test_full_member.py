@@ -8,6 +8,7 @@ import shutil
 
 from damage import flip
 from harness import check, equal, wait
+from log_events import check_unlogged
 from named_logs import Logs
 from small_disks import SMALL, fill, free_mib, small_disk
 
@@ -60,7 +61,7 @@ def test_it_recovers_after_a_restart_when_the_large_log_is_deleted(t):
         os.rename(fill(c[3].dir, 0), f"{c[3].dir}/ballast{n}")
         c[3].start()
         wait(lambda k=starts: c[3].log().count(" serving listen") > k, 20, "it starts while full")
-    check("member_released" not in c[1].log(), "truncation waits while the data do not fit")
+    check_unlogged([c[1]], "member_released")
     run = pathlib.Path(c[3].dir, "store/runs/stray")
     run.parent.mkdir(exist_ok=True)
     run.touch()
@@ -80,7 +81,7 @@ def test_it_counts_as_absent_until_its_disk_is_larger(t):
     logs.create("brief", retain_ms=1000)
     logs.put("brief", b"")
     wait(lambda: logs.info("brief").records == 0, 30, "the retention goes on")
-    check("store_filling" not in c[3].log(), "it keeps its store")
+    check_unlogged([c[3]], "store_filling")
     t.run("mount", "-o", "remount,size=1200m", c[3].dir).ok()
     check_whole(t, c)
 

@@ -5,6 +5,7 @@ import os
 import random
 
 from harness import check, checkpoint_of, equal, wait
+from log_events import check_unlogged
 from named_logs import Logs
 from small_disks import free_mib, small_disk
 from stock_grpc import fails
@@ -78,7 +79,7 @@ def test_retention_and_deletion_free_a_disk_that_a_named_log_has_filled(t):
         wait(lambda b=before_mib: free_mib(c[1].dir) > b + 10, 30, "space is freed")
         wait(lambda: put(c, 0).rc == 0, 20, "appends resume")
     equal([r.value for r in logs.read("", key_prefix=b"old")], [b"record"], "the default log")
-    check("store_disk_full" not in c[1].log(), "appends are refused before the store fails")
+    check_unlogged([c[1]], "store_disk_full")
 
 
 def check_that_a_full_wal_shrinks(t, n_dense):

@@ -7,6 +7,7 @@ import struct
 import archives
 from damage import hash64
 from harness import check, equal, wait
+from log_events import SET_ASIDE, check_unlogged
 from many_logs import carry, check_content, content
 from named_logs import SMALL_WAL, Logs
 from operations import change, join, restored
@@ -157,7 +158,7 @@ def test_verify_stops_at_the_part_in_which_a_member_differs(t):
 def await_repair(t, node, wanted):
     wait(lambda: "gap_filled" in node.log(), 20, f"member {node.id} fills its gap")
     check_content(t, node, wanted)
-    check("set_aside" not in node.log(), "it has kept its store")
+    check_unlogged([node], *SET_ASIDE)
 
 
 def test_readers_pass_a_member_with_a_gap_until_that_is_filled(t):

@@ -13,6 +13,7 @@ from kafka_groups import Group
 from kafka_messages import call
 from kafka_transactions import Producer
 from kafka_wire import DENIED, batch, numbered
+from log_events import check_unlogged
 
 TOKEN = "the-token-of-bob"
 
@@ -88,7 +89,7 @@ def test_clients_follow_each_step_of_the_move_to_tls(t):
     equal((bob.log_in(TOKEN), bob.produce("orders", data), ann.produce("orders", data, 1)),
           (0, (DENIED, -1), (DENIED, -1)), "clients with credentials have only their own rights")
     wait(lambda: "Produce log=orders#1" in node.log(), 10, "the last refusal in the log")
-    check("anonymous_call" not in node.log(), "no client has lacked credentials")
+    check_unlogged([node], "anonymous_call")
     plain, waiting = connect(shop.c), connect(shop.c)
     plain.write("orders", numbered(1, 0, 100_000))  # a first request may be large
     wait(lambda: "anonymous_call address=127.0.0.1:" in node.log(), 10, "the client in the log")

@@ -11,6 +11,7 @@ from kafka_clusters import (add_port, connect, consumed, kafka_cluster, kcat_com
                             restart_with_port, retried)
 from kafka_groups import Group
 from kafka_wire import PAST, Record, batch, numbered
+from log_events import check_unlogged
 from named_logs import SMALL_WAL
 from operations import change, join, restored
 from small_disks import SMALL, fill as fill_disk, small_disk
@@ -185,7 +186,7 @@ def test_producers_cannot_outrun_the_compaction(t):
     equal((producer.returncode, k.offset("a")), (0, (0, first + count)), "the status and the end")
     growth_mib = (max(sizes) - sizes[0]) >> 20
     assert growth_mib < 120, f"the log has grown by {growth_mib} MiB"
-    assert "kafka_request_refused" not in c[1].log(), "the producer was refused, not paused"
+    check_unlogged([c[1]], "kafka_request_refused")
     equal(consumed(c, "a", "-f", "%k\n").split(), [*map(str, range(first + count))], "the keys")
 
 

@@ -8,6 +8,7 @@ from kafka_codecs import GZIP, ZSTD
 from kafka_kept import batches
 from kafka_messages import call
 from kafka_wire import CORRUPT, INVALID_RECORD, Record
+from log_events import check_unlogged
 
 
 def test_a_refusal_lists_exactly_the_invalid_records(t):
@@ -54,4 +55,4 @@ def test_members_with_both_versions_of_zstd_agree_on_damaged_frames(t):
     c.wait_equal()
     c.cli("verify").ok()
     for node in c.nodes:
-        check(" batch_" not in node.log() and "store_disk_full" not in node.log(), "no complaint")
+        check_unlogged([node], "batch_invalid", "batch_undecodable", "store_disk_full")

@@ -14,6 +14,7 @@ from kafka_clusters import connect, kafka_cluster
 from kafka_codecs import ZSTD
 from kafka_kept import Table
 from kafka_wire import Connection, Record
+from log_events import check_unlogged
 from test_large_records import LARGE, MIB, has_sanitizer
 
 SIZE = 8 * MIB  # more than the buffers of a socket take
@@ -58,7 +59,7 @@ def test_consumers_that_do_not_read_take_little_memory_and_block_nobody(t, kind)
     sound(grown_mib < 256 or has_sanitizer(t), f"the memory has grown by {grown_mib} MiB")
     sound(metric(c[1], "kafka_held_bytes") <= 64 * MIB, "the replies exceed their limit")
     equal(len(k.fetch("small").records), 1, "the records of a small fetch")
-    check(TOO_SLOW not in c[1].log(), "a consumer was closed although nobody needs its memory")
+    check_unlogged([c[1]], "kafka_connection_dropped", text=TOO_SLOW)
     sound(wait(lambda: k.fetch("a").records, 30, "the large record")[0].value == value, "its value")
     for other in silent:
         other.close()
@@ -78,7 +79,7 @@ def test_consumers_that_read_at_their_next_poll_take_turns(t):
 
     with concurrent.futures.ThreadPoolExecutor(20) as pool:
         sound(all(pool.map(consume, [Connection(c[1].kafka_port) for _ in range(20)])), "a value")
-    check(TOO_SLOW not in c[1].log(), "a consumer was closed")
+    check_unlogged([c[1]], "kafka_connection_dropped", text=TOO_SLOW)
 
 
 def test_the_command_line_waits_for_the_memory_of_its_reply(t):

@@ -13,6 +13,7 @@ from harness import SLOW, becomes, check, equal, wait
 from http_port import metric
 from kafka_clusters import connect, kafka_cluster
 from kafka_wire import Connection, Record, batch, frame, numbered, pack
+from log_events import check_unlogged
 
 KIB, MIB = 1 << 10, 1 << 20
 LIMIT, BUDGET = 100 * MIB, 256 * MIB
@@ -61,7 +62,7 @@ def test_franz_go_delivers_a_burst_with_its_defaults(t):
     records = [Record(None, random.randbytes(700 * KIB), partition=p) for p in range(40)]
     drivers.Franz(c).write("a", records)
     equal({k.offset("a", partition=p) for p in range(40)}, {(0, 1)}, "the ends")
-    check("kafka_connection_dropped" not in c.leader().log(), "a connection was dropped")
+    check_unlogged([c.leader()], "kafka_connection_dropped")
 
 
 @pytest.mark.timeout(600)
@@ -104,7 +105,7 @@ def test_slow_senders_give_way(t, trickles):
             for _ in range(50):
                 pool.submit(stall, LIMIT, 100)
             k.write("b", numbered(1, 0, 100 * KIB))
-            check(TOO_SLOW not in c[1].log(), "a sender was closed although nobody waits")
+            check_unlogged([c[1]], "kafka_connection_dropped", text=TOO_SLOW)
             equal(errors_of(c[1], request), {0}, "the errors of a large request")
             wait(lambda: TOO_SLOW in c[1].log(), 10, "the reason is logged")
         finally:

@@ -8,9 +8,10 @@ import pytest
 
 import kafka_wire as wire
 from drivers import Confluent, Franz, KafkaJS, KafkaPython
-from harness import check, equal, paused, wait
+from harness import equal, paused, wait
 from kafka_clusters import add_port, connect, kafka_cluster
 from kafka_wire import Connection, numbered
+from log_events import check_unlogged
 
 ALL_TOPICS = (wire.METADATA, 0, bytes(4))
 
@@ -70,7 +71,7 @@ def test_clients_wait_for_an_election_but_not_for_a_majority(t):
     leader.kill()
     equal(k.topics(), {"a": (0, 1)}, "the topics, asked during the election")
     c.append("after", "the election")
-    check('kafka_port_closed reason="no leader' not in node.log(), "the port stayed open")
+    check_unlogged([node], "kafka_port_closed", text="no leader")
     subscriber = Connection(node.kafka_port)
     with paused([other]):
         k.send(*ALL_TOPICS)

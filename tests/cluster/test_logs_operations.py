@@ -13,6 +13,7 @@ import subprocess
 from damage import flip, flip_a_record, hash64
 from harness import Cluster, Node, Test, check, checkpoint_of, equal, sound, spawn, wait
 from http_port import metric
+from log_events import SET_ASIDE, check_unlogged
 from many_logs import carry, check_content, content, create, fill
 from named_logs import SMALL_WAL, Logs
 from operations import change, join, restored
@@ -249,7 +250,7 @@ def test_each_log_stays_readable_while_all_members_have_another_damaged_run(t: T
     for log in values:
         equal(len(c.cli("--log", log, "read").ok().json), 1, f"the records of {log}")
     wait(lambda: c.cli("verify", call_ms=2000).rc == 0, 20, "all members repair their runs")
-    equal([node.id for node in c.nodes if "set_aside" in node.log()], [], "replaced stores")
+    check_unlogged(c.nodes, *SET_ASIDE)
     for node in c.nodes:
         sound([r.value for log in values for r in Logs(t, node).read(log, local=True)]
               == [*values.values()], f"the records of member {node.id}")

@@ -7,6 +7,7 @@ import urllib.error
 
 from harness import Failure, check, equal, sound, wait
 from http_port import fetch
+from log_events import check_unlogged
 
 LINES = [f"k{i}\t{i:01000}" for i in range(1600)]
 EVIDENCE_S = 1.5  # the evidence of the log's end is younger
@@ -175,7 +176,7 @@ def test_a_released_member_keeps_its_diverged_records_across_a_restart(t):
     c[1].start()
     wait(lambda: "role=follower" in c[1].log()[c[1].began_at:], 10, "member 1 hears the leader")
     time.sleep(3)  # for the leader's request to begin again
-    check("log_begins_again" not in c[1].log(), "member 1 keeps its log")
+    check_unlogged([c[1]], "log_begins_again")
     wait_until_member_1_has_diverged(c)
     equal(data(c, at=c[1], local=True)[-1:], LINES[-1:], "the last record of member 1")
 

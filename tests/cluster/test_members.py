@@ -6,6 +6,7 @@ import threading
 import time
 
 from harness import SLOW, Appender, Loss, check, check_once, equal, free_port, put_back, wait
+from log_events import lines_of
 from operations import change, health, join, waits_at
 from proxy import Proxy
 
@@ -24,7 +25,9 @@ def test_a_cluster_grows_shrinks_and_replaces_members_while_clients_append(t):
         change(c, "add", "2")
         time.sleep(1)  # a person types the next command
         change(c, "add", "3", "--wait")
-        check(not re.search(r'members="1, \d( incoming)?"', c[1].log()), "two never vote alone")
+        changes = "\n".join(lines_of(c[1].log(), "members_changed"))
+        check('members="1, 2, 3"' in changes, changes)
+        check(not re.search(r'members="1, \d( incoming)?"', changes), "two never vote alone")
         for node in new[2:]:
             join(c, node)
             change(c, "add", str(node.id), "--wait")

@@ -10,6 +10,7 @@ from kafka_clusters import connect, kafka_cluster
 from kafka_consumers import Consumer, settle
 from kafka_groups import HOSTILE, Group, assignment
 from kafka_wire import numbered
+from log_events import lines_of
 from named_logs import Logs
 
 ESCAPE = "\ue00c"
@@ -78,7 +79,7 @@ def test_partitions_fold_into_topics_and_all_rows_can_be_found(t):
                   "topics.sort=%22", "search=" + "x" * 9000):
         check("item" not in json.loads(fetch(node, f"/inventory.json?{query}")), query)
     events = {event["event"] for event in json.loads(fetch(node, "/status.json"))["events"]}
-    check("members_changed" not in events, "new feature levels are no changes of members")
+    equal(lines_of("\n".join(events), "members_changed"), [], "changes of members in an upgrade")
 
 
 def test_hidden_names_can_be_neither_read_nor_guessed(t):

@@ -8,6 +8,7 @@ import pytest
 from damage import flip_table
 from faulty_system import FaultySystem
 from harness import check, equal, wait
+from log_events import SET_ASIDE, check_unlogged, lines_of
 from small_disks import healthy_disk, small_disk
 from test_bad_sectors import LINES, SCRUB, check_whole, filled
 
@@ -42,7 +43,7 @@ def test_a_start_waits_until_the_disk_answers(t, files):
     c[1].stop()
     c[1].start()
     heal(c, systems)
-    check(not any("set_aside" in node.log() for node in c.nodes), "nothing was set aside")
+    check_unlogged(c.nodes, *SET_ASIDE)
 
 
 def test_running_members_go_on_with_their_own_tables(t):
@@ -55,7 +56,7 @@ def test_running_members_go_on_with_their_own_tables(t):
     await_line(c.nodes, "store_damaged")
     heal(c, systems)
     await_line(c.nodes, "store_readable_again")
-    check(not any("set_aside" in node.log() for node in c.nodes), "nothing was set aside")
+    check_unlogged(c.nodes, *SET_ASIDE)
 
 
 def test_all_wals_return_also_to_links_and_mount_points(t):
@@ -103,6 +104,7 @@ def test_a_stop_ends_a_member_that_is_about_to_start_again(t, event):
     node.start()
     await_line([node], event)
     node.stop()
-    equal(node.log().rpartition(" stopping ")[2].count("log_opened"), 0, "starts after the signal")
+    after_signal = node.log().rpartition(" stopping ")[2]
+    equal(lines_of(after_signal, "log_opened"), [], "starts after the signal")
     node.start()
     check_whole(c, node)

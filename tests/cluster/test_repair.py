@@ -11,6 +11,7 @@ import pytest
 from damage import flip_bit, flip_runs, flip_table, run_files
 from harness import Node, Test, becomes, check, equal, sound, spawn, wait
 from http_port import metric
+from log_events import check_unlogged
 from long_history import MIB, History
 from named_logs import Logs
 from operations import change, join, restored
@@ -255,7 +256,7 @@ def test_the_scrub_continues_after_a_restart(t: Test) -> None:
     h.start(*SCRUB)
     wait(lambda: metric(node, "scrubbed_store_bytes_total") > 24 * MIB, 20, "the scrub has begun")
     node.stop()
-    check("scrub_finished" not in node.log(), "the round has not ended")
+    check_unlogged([node], "scrub_finished")
     flip_runs(node, [0.05, 0.9])
     node.start()
     wait(lambda: "scrub_finished" in node.log(), 20, "the round ends")

@@ -6,6 +6,7 @@ import socket
 
 from damage import flip, flip_table, run_files
 from harness import Node, Test, check, equal, wait
+from log_events import check_unlogged
 from long_history import MIB, History, copied_bytes, run_bytes
 from named_logs import Logs
 from operations import change, waits_at
@@ -29,7 +30,7 @@ def test_a_copy_continues_after_kills_of_either_side(t: Test) -> None:
     fetched = 0.0
     for mib, victim in zip((15, 30, 45, 60), (node, *h.c.others(node), node)):
         wait(lambda: run_bytes(node) >= mib * MIB, 30, f"the copy has {mib} MiB", 0.01)
-        check("store_filled" not in node.log(), "the copy is under way")
+        check_unlogged([node], "store_filled")
         fetched += copied_bytes(node) if victim is node else 0
         victim.kill()
         victim.start()

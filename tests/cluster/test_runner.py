@@ -8,8 +8,10 @@ import shutil
 import sqlite3
 from pathlib import Path
 
+import pytest
 from documents import ROOT
-from harness import check, equal, needs
+from harness import Failure, check, equal, needs
+from log_events import SET_ASIDE, check_unlogged
 
 CMAKE = """cmake_minimum_required(VERSION 3.25)
 project(sample NONE)
@@ -212,3 +214,14 @@ def test_a_hunt_goes_on_after_failures_and_groups_them(t):
     shutil.rmtree(project.dir)
     end = Project(t, "fails", "loses", "doubles").run("tests/run.sh --hunt 0.001 cluster", 1)
     shows(end, "[other]: 1\n  FAILED cluster:sample.fails", "[wrong-result]: 2\n")
+
+
+def test_the_absence_of_an_unknown_event_cannot_be_checked(t):
+    c = t.cluster(1)
+    check_unlogged(c.nodes, *SET_ASIDE)
+    with pytest.raises(Failure, match="has logged"):
+        check_unlogged(c.nodes, "log_opened")
+    with pytest.raises(ValueError, match="no event set_aside"):
+        check_unlogged(c.nodes, "set_aside")
+    with pytest.raises(ValueError, match="no text"):
+        check_unlogged(c.nodes, "log_opened", text="a text of another product")

@@ -9,6 +9,7 @@ from harness import Appender, Cluster, becomes, check, check_once, equal, free_p
 from http_port import scrape
 from kafka_clusters import connect, kafka_cluster
 from kafka_wire import Connection
+from log_events import check_unlogged
 from operations import change, waits_at
 from standbys import add_standbys, ids_with, new_node, standby, take_in
 
@@ -164,7 +165,7 @@ def test_a_new_standby_reports_no_removal_to_another_cluster(t):
         waits_at(c, node.id)
     change(new, "add", node.id, "--standby", "--wait")
     wait(lambda: "refused_by_peer" in old[1].log(), 10, "the refusal")
-    check("was removed" not in old[1].log(), old[1].log())
+    check_unlogged([old[1]], "refused_by_peer", text="was removed")
 
 
 def test_a_promotion_needs_a_majority_and_names_who_is_left_out(t):

@@ -12,6 +12,7 @@ import ssl
 
 from certificates import Certificates
 from harness import Appender, check, check_once, equal, wait
+from log_events import check_unlogged
 
 
 @contextlib.contextmanager
@@ -53,7 +54,7 @@ def test_certificates_are_renewed_under_load(t):
         for node in c.nodes:
             wait(lambda n=node: serial_of(keys, n) != old[n], 5, f"new certificate of node {node.id}")
         c.append("after", "the renewal", ack="all")
-    check(all("certificates_invalid" not in node.log() for node in c.nodes), "no error in the log")
+    check_unlogged(c.nodes, "certificates_invalid")
 
 
 def test_another_authority_takes_over_under_load(t):

@@ -6,6 +6,7 @@ import struct
 from harness import check, equal, paused, wait
 from kafka_clusters import connect, kafka_cluster
 from kafka_wire import numbered, pack
+from log_events import lines_of
 from stock_grpc import T, Stub
 from test_tenants import Shop
 
@@ -112,7 +113,8 @@ def test_a_tenant_sees_only_its_own_user(t):
     equal(set(rows(top(c, "client"))) - {""}, {"of-ann"}, "the client ids")
     c.cli_options = admin
     check({"ann", "bob"} < set(rows(top(c, "user"))), "the administrator sees all")
-    check("ListCallers" not in c[1].log()[len(log):], "polling is not logged")
+    calls = lines_of(c[1].log()[len(log):], "admin_call")
+    equal([line for line in calls if "ListCallers" in line], [], "logged polls")
 
 
 def test_names_stay_text(t):

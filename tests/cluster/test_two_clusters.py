@@ -5,6 +5,7 @@ import re
 import shutil
 
 from harness import Cluster, check, equal, wait
+from log_events import check_unlogged
 from operations import health, restored
 
 
@@ -55,4 +56,4 @@ def test_copies_for_a_rehearsal_never_stop_the_original(t):
                                         c[2].log()[n:]), 10, "they meet")
         original.append("k", directory)
         c[1].stop()
-    check("cluster_superseded" not in c[2].log() + c[3].log(), "the original goes on")
+    check_unlogged([c[2], c[3]], "cluster_superseded")

@@ -15,6 +15,7 @@ from http_port import scrape
 from kafka_clusters import add_port
 from kafka_wire import DENIED as TOPIC_DENIED
 from links import CLIENT, Links, address_of
+from log_events import check_unlogged
 from named_logs import SMALL_WAL
 from operations import change, waits_at
 from small_disks import SMALL, fill, small_disk
@@ -196,7 +197,7 @@ def test_an_outage_is_no_wrong_password(t):
         node.start()
     site.cli(eve, "--timeout", int(20000 * SLOW * PATIENCE), "--log", "orders", "get", "k").ok()
     for node in site.c.nodes:
-        check("login_refused" not in node.log() and "call_denied" not in node.log(), node.log())
+        check_unlogged([node], "login_refused", "call_denied")
 
 
 def test_a_new_user_logs_in_at_once_at_each_member(t):

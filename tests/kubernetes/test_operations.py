@@ -15,6 +15,7 @@ from isolation import isolated
 from kube_cluster import CONTROL, Kubernetes
 from kube_load import INSIDE, OUTSIDE, KafkaFlow, load
 from kube_programs import NEW_IMAGE, OLD_IMAGE
+from log_events import lines_of
 
 ROLLOUT = "kubectl rollout status statefulset/replog"
 
@@ -133,7 +134,7 @@ def grow(k, c):
     equal([m["role"] for m in c.members()["members"]], ["voter"] * 5, "the members")
     equal(len({pod["spec"]["nodeName"] for pod in k.get("pods")}), 5, "nodes with a member")
     equal(k.shell("kubectl exec replog-5 -- replog get key").strip(), "kept", "the value")
-    check("certificate_unsuitable" not in k.shell("kubectl logs replog-5"), "its name is certified")
+    equal(lines_of(k.shell("kubectl logs replog-5"), "certificate_unsuitable"), [], "warnings")
     c.cli("member", "lead", 5).ok()  # the clients now need the addresses of a new member
 
 

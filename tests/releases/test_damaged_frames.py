@@ -7,6 +7,7 @@ from harness import becomes, check, equal, wait
 from kafka_clusters import connect
 from kafka_codecs import ZSTD
 from kafka_wire import CORRUPT, numbered, sealed
+from log_events import check_unlogged
 from small_disks import healthy_disk
 from versions import for_releases
 
@@ -150,5 +151,5 @@ def an_undecodable_frame_stays_and_is_named_after(t, old):
     c.cli("--log", "a", "truncate", "--upto", last_seq).ok()
     becomes(lambda: c.status()["health"]["state"], "healthy", 30, "the health")
     equal(connect(c).read("a"), before + after, "the records around the batch")
-    check(all("store_damaged" not in node.log() for node in c.nodes), "no store is given up")
+    check_unlogged(c.nodes, "store_damaged")
     c.cli("verify").ok()

@@ -7,8 +7,9 @@ import time
 
 import pytest
 
-from harness import SLOW, check, checkpoint_of, equal, wait
+from harness import SLOW, checkpoint_of, equal, wait
 from http_port import fetch
+from log_events import check_unlogged
 from versions import current, install, release, upgrade_all
 
 pytestmark = pytest.mark.long  # these tests build older releases
@@ -93,4 +94,4 @@ def test_later_directories_drop_beyond_either_limit(t):
         fill(c)
         upgrade_with(c, LIMITS)
         check_dropped(c)
-        check(WARNING not in c[1].log(), f"no warning: {c[1].log()}")
+        check_unlogged([c[1]], WARNING)

@@ -25,6 +25,7 @@ from common import Loss, Torture, check, check_said, equal, sound, timed, verify
 from damage import flip_runs, run_files
 from flows import Program
 from harness import paused
+from log_events import SET_ASIDE, check_unlogged
 
 TOPIC, PARTITIONS, PORT = "torture", 4, 9092
 BROKERS = ",".join(f"{networks.address(i)}:{PORT}" for i in (1, 2, 3))
@@ -361,7 +362,7 @@ class RotLoop(KafkaLoop):
     def end(self) -> None:
         for node in self.cluster.nodes:
             check("run_repaired" in node.log(), f"member {node.id} has repaired a run")
-            check("set_aside" not in node.log(), f"member {node.id} has kept its store")
+            check_unlogged([node], *SET_ASIDE)
         super().end()
 
 
