@@ -5,17 +5,19 @@
  * appends. An append that it repeats after a lost connection or a change of leader is not appended
  * twice.
  *
- *     replog_client *c;
+ *     replog_client *c, *orders;
  *     replog_error err;
  *     if (replog_client_open("127.0.0.1:7401,127.0.0.1:7402", NULL, &c, &err)) die(err.text);
+ *     if (replog_client_log(c, "orders", &orders, &err)) die(err.text);
  *     replog_batch *b = replog_batch_new();
  *     replog_batch_put(b, "k", 1, "v", 1, NULL);
  *     replog_append_result r;
- *     replog_append(c, b, NULL, &r, &err);
+ *     if (replog_append(orders, b, NULL, &r, &err)) die(err.text);
  *     replog_batch_free(b);
+ *     replog_client_close(orders);
  *     replog_client_close(c);
  *
- * A client uses the default log of the cluster. replog_client_log returns a handle for a named log.
+ * replog_create_log creates a named log such as "orders". The client itself uses the default log.
  *
  * Parts: this header includes the following ones, which have the declarations.
  *

@@ -6,7 +6,7 @@
  *
  *     replog_worker *w;
  *     replog_job job;
- *     if (replog_worker_open(client, "senders", &w, &err)) die(err.text);
+ *     if (replog_worker_open(log, "senders", &w, &err)) die(err.text);
  *     for (;;) {
  *         replog_status s = replog_worker_next(w, true, 0, &job, &err);
  *         if (s == REPLOG_DEADLINE_EXCEEDED || s == REPLOG_UNAVAILABLE) continue;
