@@ -88,8 +88,6 @@ TABLES = (
         "java-1024", "java-1024-wide", "latency-1024", "group", "commits", "crowd", "pause")),
     Published("kafka-compacted", [brokers.GROUP], kafka_rows(
         "no-view-time", "compacted-time", "streams-no-view", "streams")),
-    Published("kafka-costs", [brokers.GROUP], kafka_rows("frozen")),
-    Published("kafka-large", [brokers.GROUP], kafka_rows("large", "neighbours")),
     Published("kafka-transactions", [brokers.GROUP], kafka_rows(
         "transactions-16", "transactions-1", "commit-latency", "aborted")),
     Published("kafka-shares", [brokers.GROUP], kafka_rows(
@@ -98,7 +96,7 @@ TABLES = (
         Row("", disks.TABLE, row, disks.columns_of(row), "MiB/s")
         for row, load in disks.LOADS.items() if not load.is_cold], rounds=1),
     Published("neighbours", ["quotas"], [
-        Row("", quotas.TABLE, row, [*quotas.PORTS]) for row in quotas.ROWS], rounds=1),
+        Row("", quotas.TABLE, row, [*quotas.PORTS]) for row in quotas.PUBLISHED], rounds=1),
     Published("planning", ["recovery", "archive-reads", "job-batches", "due-timers"], [
         Row("", table, title, [MEASURED], unit, name) for table, title, unit, name in (
             ("recovery", "a follower catches up", "MiB/s",
@@ -113,7 +111,8 @@ TABLES = (
             ("extras", "1,000,000 timers that are due at once, against batches of 100",
              "per second", "timers, of a million that are due at once"))]),
     Published("regions", ["standby"], [
-        Row("", standby.TABLE, row, [MEASURED]) for row in standby.ROWS], rounds=1))
+        Row("", standby.TABLE, row, [MEASURED], name=row.partition(" (goal")[0])
+        for row in standby.ROWS], rounds=1))
 
 
 def medians(cells: dict[str, list[float]]) -> dict[str, str]:

@@ -23,9 +23,10 @@ BOUND = {mib: f"next to that flood with a quota of {mib} MiB/s, against alone"
          for mib in (1, QUOTA_MIB)}
 STEADY = f"next to one client that sends {QUOTA_MIB} MiB/s by itself, against alone"
 KEPT = "rate of the flood with two shares, against one"
-RATES = {1: "rate of 1 connection, against its quota", 100: "the same for 100 connections"}
+RATES = {1: "rate of 1 connection, against its quota",
+         100: "rate of 100 connections, against their quota"}
 UNBOUND = "single appends with 10,000 quotas that do not bind, against none"
-ROWS = (ALONE, FAIR, UNSHARED, KEPT, *BOUND.values(), STEADY, *RATES.values(), UNBOUND)
+PUBLISHED = (ALONE, FAIR, *BOUND.values(), STEADY, RATES[100], UNBOUND)
 
 
 def begin(s: brokers.Replog, port: str, client: str, seconds: float, *args: object) -> Load:

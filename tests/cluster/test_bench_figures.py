@@ -143,7 +143,7 @@ def test_a_table_mixes_no_machines_and_needs_all_rounds(t):
 
 
 def test_the_tables_of_costs_have_their_markers(t):
-    for table in ("kafka-costs", "planning"):
+    for table in ("kafka-transactions", "planning"):
         page, _ = publish(t, "slow", table, [1, 2, 3])
         page += pathlib.Path(t.dir, "docs/operate/sizing.md").read_text()
         check(re.search(f"`tests/bench/run.sh {table}` on (slow|the same machine)", page), page)
@@ -154,12 +154,12 @@ def test_each_table_keeps_its_machine_and_names_only_its_peers(t):
         return re.search(f"run.sh {table}` on (.*)", page)[1]
 
     versions = "replog 9.0, Kafka 4.4.0, NATS 2.1.3, etcd 3.7.4."
-    for table in ("kafka-clients", "kafka-large"):
+    for table in ("kafka-clients", "kafka-compacted"):
         page, _ = publish(t, f"slow. {versions}", table, [1, 2, 3])
     equal(source("kafka-clients"), "slow. replog 9.0, Kafka 4.4.0.", "the first table")
-    equal(source("kafka-large"), "the same machine and versions.", "the second table")
+    equal(source("kafka-compacted"), "the same machine and versions.", "the second table")
     page, _ = publish(t, f"fast. {versions}", "kafka-clients", [1, 2, 3])
-    equal(source("kafka-large"), "slow. replog 9.0, Kafka 4.4.0.", "after the first has changed")
+    equal(source("kafka-compacted"), "slow. replog 9.0, Kafka 4.4.0.", "the unchanged table")
 
 
 def test_a_goal_compares_its_own_part_with_a_peer_or_another_part(t):

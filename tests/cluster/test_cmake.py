@@ -155,9 +155,8 @@ def test_a_requested_part_lists_all_that_it_lacks(t):
     text = refusal(app.configure(*WITHOUT_CLIENT, "-DREPLOG_CLIENT=ON"))
     check("nng, libnghttp2, libprotobuf-c, OpenSSL 3." in text, text)
     text = refusal(app.configure("-DREPLOG_CLIENT=AUTO", "-DREPLOG_PROGRAMS=ON"))
-    check("OpenSSL 3, libmicrohttpd, jansson, libcurl>=7.88, expat, liblz4, libzstd, libisal, "
-          "re2, zlib."
-          in text, text)
+    check("OpenSSL 3, libmicrohttpd, jansson, yajl, libcurl>=7.88, expat, liblz4, libzstd, "
+          "libisal, re2, zlib." in text, text)
 
 
 def test_find_package_gives_the_libraries_of_the_default_build(t):

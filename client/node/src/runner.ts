@@ -30,7 +30,10 @@ export type Handler = (job: Job, signal: AbortSignal) => unknown;
 
 /** Options of `run`. */
 export interface RunOptions {
-  /** The number of concurrent jobs, at most 1,024. Default: 1. */
+  /**
+   * The number of concurrent jobs, at most 1,024. Default: 1. Handlers that ignore their aborted
+   * signal do not count, up to this number of them, or 64 if that is more.
+   */
   concurrency?: number;
   /**
    * Leases up to this number of jobs in one call, at most 256, for each unit of `concurrency`. They

@@ -481,6 +481,16 @@ class Worker(BaseWorker):
         FAILED_PRECONDITION                  the consumer is not shared, or a batch has open jobs
         UNAUTHENTICATED, PERMISSION_DENIED   the client lacks the right
         CANCELLED                            the client was closed
+
+    If the program leaves a job unfinished:
+
+    - After a `done` without results has timed out, the worker repeats that call.
+    - KeyboardInterrupt, an exception from a handler of SIGTERM or SIGINT, and a cancellation in
+      asyncio after `stop` give the job back. So does another cancellation that leaves the worker's
+      block within a second, but only once in each process.
+    - Any other exception, `sys.exit` and `asyncio.timeout` fail the job with that reason.
+    - Asking for the next job fails it, and so does closing the worker or the client. After `stop`,
+      they give it back.
     """
 
     def poll(self, timeout: float) -> Job | None:
