@@ -86,12 +86,11 @@ TABLES = (
     HEADLINES,
     Published("kafka-clients", [brokers.GROUP], kafka_rows(
         "java-1024", "java-1024-wide", "latency-1024", "group", "commits", "crowd", "pause")),
-    Published("kafka-compacted", [brokers.GROUP], kafka_rows(
-        "no-view-time", "compacted-time", "streams-no-view", "streams")),
+    Published("kafka-compacted", [brokers.GROUP], kafka_rows("no-view-time", "compacted-time")),
     Published("kafka-transactions", [brokers.GROUP], kafka_rows(
-        "transactions-16", "transactions-1", "commit-latency", "aborted")),
+        "transactions-16", "commit-latency", "aborted")),
     Published("kafka-shares", [brokers.GROUP], kafka_rows(
-        "shares-1", "shares-100", "share-latency", "share-pause"), rounds=2),
+        "shares-1", "shares-100", "share-latency"), rounds=2),
     Published("limited-disk", ["disks"], [
         Row("", disks.TABLE, row, disks.columns_of(row), "MiB/s")
         for row, load in disks.LOADS.items() if not load.is_cold], rounds=1),
