@@ -157,6 +157,43 @@ static void the_lag_covers_what_a_standby_lacks(void **state) {
     AWAIT(lag_at(leader(), 4) == 1 && lag_at(4, 4) < 400);
 }
 
+/* The link becomes slower, and then breaks. */
+static void late_messages_do_not_shorten_the_lag(void **state) {
+    (void)state;
+    const unsigned from = (unsigned)leader();
+    sim_net_delay(w->sim, from, 4, 1500000);
+    append(1, ACK_QUORUM);
+    world_run(w, 1000);
+    sim_net_delay(w->sim, from, 4, 2500000);
+    const uint64_t appended_us = sim_now_us(w->sim);
+    append(1, ACK_QUORUM);
+    const uint64_t seq = world_snapshot(w, leader()).commit_seq;
+    world_run(w, 2300);
+    cut(NEAR, FAR, true);
+    world_run(w, 1000);
+    assert_in_range(world_snapshot(w, 4).commit_seq, 1, seq - 1);
+    const uint64_t lacked_ms = (sim_now_us(w->sim) - appended_us) / 1000;
+    assert_in_range(lag_at(4, 4), lacked_ms - 100, lacked_ms + 1500);
+    sim_net_delay(w->sim, from, 4, ONE_WAY_US);
+    cut(NEAR, FAR, false);
+    AWAIT(lag_at(4, 4) < 400);
+}
+
+static void a_slowed_time_is_no_lag(void **state) {
+    (void)state;
+    for (uint64_t id = 1; id <= N; id++)
+        sim_member_clock(sim_member(w->sim, id), 0, -20000000, 1000000);
+    world_run(w, 4000);
+    const struct core_event align = {.type = CORE_EV_ALIGN_TIME};
+    assert_int_equal(world_wait(w, world_post(w, leader(), align), 10000), REPLOG_OK);
+    world_run(w, 10000);
+    assert_in_range(lag_at(4, 4), 1, 400);
+    cut(NEAR, FAR, true);
+    world_run(w, 40000);
+    cut(NEAR, FAR, false);
+    AWAIT(lag_at(4, 4) < 400);
+}
+
 static void truncate_all(void) {
     uint64_t upto = world_snapshot(w, leader()).commit_seq;
     assert_int_equal(world_wait(w, world_ask(w, leader(), CORE_EV_TRUNCATE, upto, false), 12000),
@@ -559,6 +596,8 @@ int main(void) {
         TEST(no_append_waits_for_a_standby),
         TEST(a_slow_store_of_a_standby_sets_no_pace),
         TEST(the_lag_covers_what_a_standby_lacks),
+        TEST(late_messages_do_not_shorten_the_lag),
+        TEST(a_slowed_time_is_no_lag),
         TEST(standbys_are_released_for_a_full_disk_and_copy_in_turn),
         TEST(a_switch_exchanges_the_regions_and_copies_nothing),
         TEST(a_switch_does_not_begin_without_its_standbys),
