@@ -29,9 +29,11 @@ def an_import_needs_no_upgrade_from(t, old):
 @for_releases(min_level=FLOOR, max_level=FLOOR)
 def quotas_need_the_upgrade_from(t, old):
     source, c = kafka_cluster(t, name="source"), old.cluster(1, kafka=True)
+    words = "quota", "set", "--user", "ann", "--produce", "1M"
+    t.run(t.replog, "-e", c.endpoints, *words).fails("on all members", "replog upgrade")
     upgrade_all(c)
     connect(source).create("orders")
-    source.cli(*(words := ("quota", "set", "--user", "ann", "--produce", "1M"))).ok()
+    source.cli(*words).ok()
     c.cli(*words).fails("replog upgrade")
     c.cli("quota", "apply", "--yes").ok()  # the Helm chart without quotas
     imp = Import(t, None, c, "--bootstrap-server", bootstrap(source))

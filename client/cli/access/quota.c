@@ -4,6 +4,8 @@
 #include "client/cli/access/password.h"
 #include "client/cli/common/verbs.h"
 #include "client/cli/topics/rows.h"
+#include "record/levels.h"
+#include "wire/admin/status.h"
 
 const char help_quota[] =
     "usage: replog quota set WHO [--produce SIZE] [--consume SIZE]\n"
@@ -267,6 +269,16 @@ static replog_status delete_rates(struct kafka_caller *k, const struct rates *o,
     return REPLOG_OK;
 }
 
+/* A leader of the previous release rejects the request itself, with advice that does not apply. */
+static int report_failure(const struct cli *cli, const replog_error *err) {
+    struct status_reply s;
+    if (err->status == REPLOG_INVALID_ARGUMENT && !cli_ask_cluster(cli, &s, NULL, NULL) &&
+        s.feature_level && s.feature_level < LEVEL_QUOTAS)
+        return cli_failed(REPLOG_FAILED_PRECONDITION,
+                          "quotas need this version on all members, and then 'replog upgrade'");
+    return cli_failed(err->status, err->text);
+}
+
 /* Splits an ENTRY into words, to which *q then points. */
 static int take_entry(struct kafka_caller *k, const char *entry, struct rates *q) {
     char *text = kafka_allocate(&k->arena, strlen(entry) + 1, 1);
@@ -293,7 +305,7 @@ static int apply(struct cli *cli, struct kafka_caller *k, int n, char **entries,
     k->client = cli->client;
     if (n == 0) all[n++].parts[USER].match = QUOTA_DEFAULT; /* no change, but it gets the error */
     return alter(k, APPLY, all, (size_t)n) || list(k, &(struct rates){0}, false, r)
-               ? cli_failed(k->err.status, k->err.text)
+               ? report_failure(cli, &k->err)
                : CLI_DONE;
 }
 
@@ -305,7 +317,7 @@ static int run(struct cli *cli, struct kafka_caller *k, enum verb verb, const st
     replog_status status = verb == SET    ? set(k, o, r)
                            : verb == LIST ? list(k, o, false, r)
                                           : delete_rates(k, o, r);
-    return status ? cli_failed(status, k->err.text) : CLI_DONE;
+    return status ? report_failure(cli, &k->err) : CLI_DONE;
 }
 
 int cmd_quota(struct cli *cli, int argc, char **argv) {

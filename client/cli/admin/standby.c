@@ -26,8 +26,8 @@ const char help_standby[] =
     "           interruption. With TLS, it needs a certificate or a token with the role\n"
     "           admin, because passwords need a leader\n"
     "\n"
-    "      --to ID         changes nothing if that member votes already. Without it, a\n"
-    "                      second switch moves the cluster back\n"
+    "      --to ID         names the new region by any of its members, and changes nothing if\n"
+    "                      that one votes already. Without it, a second switch moves back\n"
     "      --fewer-voters  also switches if there are fewer standbys than voters\n"
     "      --dry-run       only prints the plan, also while the voters run\n"
     "      --yes           does not ask; necessary without a terminal\n"
@@ -138,7 +138,10 @@ static int status(const struct cli *cli, const struct status_reply *s) {
     }
     buffer_free(&b);
     table_end();
-    if (loss)
+    if (loss && !s->cluster.leader)
+        printf("No leader is known. A promotion may lose the records of up to the last %s.\n",
+               lag_text(loss).text);
+    else if (loss)
         printf("A loss of the voters would cost the records of up to the last %s.\n",
                lag_text(loss).text);
     else
@@ -215,6 +218,9 @@ static int switch_to(const struct cli *cli, const replog_cluster_status *s, uint
                                   .incarnation = m->incarnation};
     replog_error err;
     replog_status outcome = replog_change_member(cli->client, &change, cli->timeout_ms, NULL, &err);
+    if (outcome && !s->leader)
+        return cli_failedf(outcome, "%s. If the voters are lost, use 'replog standby promote'",
+                           err.text);
     return outcome ? cli_failed(outcome, err.text) : await_switch(cli, m->id);
 }
 
