@@ -135,6 +135,7 @@ def test_a_copy_of_an_old_member_has_the_records_that_a_promotion_has_lost(t):
     c = t.cluster(1)
     far, = add_standbys(c, 1)
     c.cli("log", "create", "orders").ok()
+    c.cli("--log", "orders", "append", "kept", "value").ok()
     c.wait_equal()
     far.kill()
     c.cli("--log", "orders", "append", "lost", "value").ok()
@@ -142,7 +143,7 @@ def test_a_copy_of_an_old_member_has_the_records_that_a_promotion_has_lost(t):
     far.start()
     wait(lambda: c.status(at=far), 10, "the standby")
     equal(standby(c, "status").ok().json[0]["loss_ms"], None, "the loss without a leader")
-    standby(c, "promote", "--yes").ok()
+    last_seq = standby(c, "promote", "--yes").ok().json[0]["last_seq"]
     c[1].start()
     wait(lambda: "superseded" in c[1].log(), 20, "the old member stops serving")
     equal(c[1].stop(), 0, "the exit status")
@@ -151,8 +152,10 @@ def test_a_copy_of_an_old_member_has_the_records_that_a_promotion_has_lost(t):
     t.run(t.replog, "recover", saved.dir, "--rehearsal").ok()
     alone = Cluster(t, [saved])
     saved.start()
-    equal([r["key"] for r in alone.read("--log", "orders")], ["lost"], "the saved records")
-    c.append("key", "value", at=far)
+    lost = alone.cli("--log", "orders", "read", "--from", last_seq + 1).ok().out
+    c.cli("--log", "orders", "append", "--file", "-", "--format", "json", stdin=lost, at=far).ok()
+    equal([r["key"] for r in Cluster(t, [far]).read("--log", "orders")], ["kept", "lost"],
+          "the records")
 
 
 def test_a_new_standby_reports_no_removal_to_another_cluster(t):
