@@ -181,6 +181,7 @@ static void late_messages_do_not_shorten_the_lag(void **state) {
 
 static void a_slowed_time_is_no_lag(void **state) {
     (void)state;
+    cut(NEAR, 1 << 5, true);
     for (uint64_t id = 1; id <= N; id++)
         sim_member_clock(sim_member(w->sim, id), 0, -20000000, 1000000);
     world_run(w, 4000);
@@ -191,7 +192,7 @@ static void a_slowed_time_is_no_lag(void **state) {
     cut(NEAR, FAR, true);
     world_run(w, 40000);
     cut(NEAR, FAR, false);
-    AWAIT(lag_at(4, 4) < 400);
+    AWAIT(lag_at(4, 4) < 400 && lag_at(5, 5) < 400);
 }
 
 static void truncate_all(void) {

@@ -2,28 +2,10 @@
  * heartbeats move that time on. */
 #include "core/log/standby_lag.h"
 
-#include "core/common/clocks.h"
 #include "core/common/queries.h"
 #include "core/common/times.h"
 
-enum { DRIFT_US_PER_MS = 1 };
-
-/* Messages are late after a pause, or on a slow link. Their time would hide just that lag. So the
- * clock falls only as far as two machines drift, or as the leader has slowed the time. The latter
- * shows in the distance from its wall clock, which no delay changes. */
-static void follow_clock(struct core *c, const struct peer_msg *msg) {
-    struct standby_lag *l = &c->standby_lag;
-    const int64_t distance_us = (int64_t)msg->time_us - (int64_t)msg->wall_ms * 1000;
-    int64_t least_us = l->clock_us - (int64_t)(c->now_ms - l->heard_ms) * DRIFT_US_PER_MS;
-    if (distance_us < l->distance_us) least_us -= l->distance_us - distance_us;
-    l->clock_us = clocks_of(c, msg->time_us);
-    if (l->heard_ms && l->clock_us < least_us) l->clock_us = least_us;
-    l->distance_us = distance_us;
-    l->heard_ms = c->now_ms;
-}
-
 void standby_lag_follow(struct core *c, const struct peer_msg *msg) {
-    if (clocks_is_valid(msg->wall_ms) && clocks_is_valid(msg->time_us / 1000)) follow_clock(c, msg);
     bool is_append = msg->kind == PEER_RAFT && msg->raft.type == RAFT_APPEND;
     if (is_append && msg->raft.commit_seq <= raft_commit(c->raft))
         c->standby_lag.told_us = msg->time_us;
@@ -52,8 +34,8 @@ uint64_t standby_lag_ms(const struct core *c, uint64_t incarnation) {
     if (incarnation == c->bootstrap.incarnation) {
         /* The cluster's time does not advance until a leader has sent it. */
         if (!c->seeding.is_needed && c->times.term) complete_us = c->standby_lag.complete_us;
-        const int64_t own_us = (int64_t)(c->now_ms * 1000) + c->standby_lag.clock_us;
-        if (c->standby_lag.heard_ms && own_us > (int64_t)now_us) now_us = (uint64_t)own_us;
+        /* After a pause or on a slow link, that time is as late as the message that brought it. */
+        if (c->vitals.transit.term == c->times.term) now_us += c->vitals.transit.late_ms * 1000;
     } else if (p && core_is_leader(c) && p->report.applied_seq > 0) {
         if (raft_ready(c->raft) && raft_match(c->raft, incarnation) >= raft_commit(c->raft))
             return 0;

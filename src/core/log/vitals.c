@@ -10,6 +10,7 @@ enum {
     STARVED_MS = 3000,
     FORGETS_ONE_IN =
         8, /* part of the time by which the estimate of a queue shrinks: clocks drift */
+    DRIFTS_ONE_IN = 1000, /* the same for late_ms */
     UNHEARD_ELECTIONS = 2 /* in units of election_ms; new connections need less time */
 };
 
@@ -90,16 +91,24 @@ static void give_way_to_whole(struct core *c, struct core_effects *fx) {
 
 /* ---- The network */
 
+/* Returns the wait of a new message, from that of the previous one. */
+static uint64_t next_wait_ms(const struct core *c, uint64_t sent_ms, uint64_t wait_ms,
+                             uint64_t forgets_one_in) {
+    const struct vitals *v = &c->vitals;
+    if (v->transit.term != raft_term(c->raft)) return 0;
+    uint64_t there_ms = sent_ms - v->transit.sent_ms + c->now_ms / forgets_one_in -
+                        v->transit.received_ms / forgets_one_in;
+    wait_ms += c->now_ms - v->transit.received_ms;
+    return wait_ms > there_ms ? wait_ms - there_ms : 0;
+}
+
 /* Estimates how long the leader's messages wait in queues. On a slow link, the commit seq waits in
  * the same queue, so only this delay shows the lag. */
 static void measure_transit(struct core *c, uint64_t sent_ms) {
     struct vitals *v = &c->vitals;
-    uint64_t term = raft_term(c->raft), here_ms = c->now_ms - v->transit.received_ms;
-    uint64_t there_ms = sent_ms - v->transit.sent_ms + c->now_ms / FORGETS_ONE_IN -
-                        v->transit.received_ms / FORGETS_ONE_IN;
-    uint64_t queued_ms = v->transit.term == term ? v->transit.queued_ms + here_ms : 0;
-    v->transit.queued_ms = queued_ms > there_ms ? queued_ms - there_ms : 0;
-    v->transit.term = term;
+    v->transit.queued_ms = next_wait_ms(c, sent_ms, v->transit.queued_ms, FORGETS_ONE_IN);
+    v->transit.late_ms = next_wait_ms(c, sent_ms, v->transit.late_ms, DRIFTS_ONE_IN);
+    v->transit.term = raft_term(c->raft);
     v->transit.sent_ms = sent_ms;
     v->transit.received_ms = c->now_ms;
     if (v->transit.queued_ms >= BEHIND_MS) v->behind_until_ms = c->now_ms + BEHIND_MS;
