@@ -80,7 +80,8 @@ def a_batch_of_a_runner_outlasts_one_time_limit(t: Test, connect: Connect) -> No
     q = connect(c.endpoints)
     seqs = fill(q, [BRIEF_MS // 5] * 15 + ["term"], time_limit_ms=BRIEF_MS, attempts=1)
     equal(ran(q.rows("run", "w", 16)), seqs, "the jobs that ran")
-    equal((q.counts(), "job_parked" in c[1].log()), ((0, 0), False), "the jobs, and any parking")
+    equal(q.counts(), (0, 0), "the jobs")
+    check_unlogged([c[1]], "job_parked")
 
 
 @for_each_client

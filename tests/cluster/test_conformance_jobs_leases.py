@@ -8,6 +8,7 @@ from faulty_proxy import FaultyProxy
 from harness import SLOW, Test, becomes, check, equal, wait
 from jobs import linked_member
 from links import CLIENT
+from log_events import check_unlogged
 from record_options import HOUR_MS, WAIT_MS, put
 from work_relay import WorkRelay
 
@@ -68,7 +69,8 @@ def a_large_result_on_a_slow_link_keeps_its_lease(t: Test, connect: Connect) -> 
     q = connect(c.endpoints)
     q.takes(*q.create(1, lease_ms=2000, attempts=1))
     q.call("done", put(b"k", bytes(1 << 20)), log="out")
-    equal((q.counts(), "job_parked" in c[1].log()), ((0, 0), False), "the jobs, and any parking")
+    equal(q.counts(), (0, 0), "the jobs")
+    check_unlogged([c[1]], "job_parked")
 
 
 @for_each_client

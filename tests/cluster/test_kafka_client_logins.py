@@ -13,6 +13,7 @@ from harness import Loss, becomes, check, equal, paused, sound
 from kafka_clusters import LOGINS, connect, kafka_cluster
 from kafka_groups import Group
 from kafka_wire import Record
+from log_events import check_unlogged
 
 pytestmark = pytest.mark.timeout(900)  # the first test of a client installs it
 MECHANISMS = "SCRAM-SHA-256", "SCRAM-SHA-512", "PLAIN"
@@ -113,8 +114,7 @@ def fail_over(c):
 
 
 def check_no_refusals(c):
-    equal([line for node in c.nodes for line in node.log().splitlines()
-           if "login_refused" in line], [], "the refused logins")
+    check_unlogged(c.nodes, "login_refused")
 
 
 @each_client

@@ -3,6 +3,7 @@
 from harness import becomes, check, equal
 from kafka_clusters import connect, consumed, kafka_cluster, restart_with_port
 from kafka_wire import PAST, Record
+from log_events import lines_of
 from named_logs import Logs
 from operations import restored
 from stock_grpc import fails
@@ -49,8 +50,8 @@ def test_a_copy_has_the_order_the_offsets_and_the_tombstones(t):
               ([4, 2, True], ""), "the result")
         equal(view(c, name), view(c, "a"), name)
     equal(consumed(c, "b", "-f", "%o "), "0 2 5 6 7 8 ", "the offsets")
-    check("records=" not in "".join(x for x in c[1].log().splitlines() if "ImportKept" in x),
-          "the member's log has records")
+    calls = "".join(line for line in lines_of(c[1].log(), "admin_call") if "ImportKept" in line)
+    check(calls and "records=" not in calls, f"the logged imports: {calls}")
     write(k, "a", "later=1")
     equal(copy(c, "b").ok().json[0]["found_records"], 2, "the records of the first run")
     c.cli("--log", "b", "append", "--if-absent", "z", "2").fails("ABORTED")
