@@ -237,6 +237,8 @@ replog_status replica_get(struct replica *r, struct slice log, uint64_t now_us, 
                           struct buffer *value, struct key_version *found, replog_error *err);
 /* Returns the cluster's time as far as this member knows it, for a read without a read index. */
 uint64_t replica_time_us(struct replica *r);
+/* Returns the present standby_lag of view->peers[i]. The view may be old, as after a pause. */
+uint64_t replica_standby_lag(const struct replica_view *view, unsigned i);
 /* Counts records of a named log like history_count_from, with the errors of replica_get. A damaged
  * log gets the highest possible number, because its repair needs the lists that show it. */
 replog_status replica_count_from(struct replica *r, const struct log_state *log, uint64_t seq,

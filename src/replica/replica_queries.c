@@ -33,6 +33,12 @@ uint64_t replica_time_us(struct replica *r) {
     return time_us + 1000 * (max_u64(clock_mono_ms(), then_ms) - then_ms);
 }
 
+uint64_t replica_standby_lag(const struct replica_view *view, unsigned i) {
+    const uint64_t lag = view->peers[i].standby_lag;
+    if (lag == 0 || (lag == 1 && view->role == RAFT_LEADER)) return lag;
+    return lag + (max_u64(clock_mono_ms(), view->now_ms) - view->now_ms);
+}
+
 enum ailment replica_lacks(const struct replica *r, enum need need) {
     uint32_t ailments = atomic_load(&r->ailments);
     if (replica_is_damaged(r)) ailments |= 1u << AILMENT_DAMAGED;

@@ -3,6 +3,8 @@ tests/unit/test_replica_standby.c, and the clients among the crossings."""
 
 import math
 import shutil
+import time
+from concurrent.futures import ThreadPoolExecutor
 
 import archives
 from harness import Appender, Cluster, becomes, check, check_once, equal, free_port, paused, wait
@@ -46,6 +48,21 @@ def test_a_standby_follows_and_its_absence_is_a_finding_of_its_own(t):
         wait(lambda: lag_s(c[1], far) > 1, 10, "the lag grows")
         equal(standby(c, "status", at=c[1]).ok().json[0]["loss_ms"], None, "the loss")
     wait(lambda: "Healthy" in text_of(c, "status"), 20, "health")
+
+
+def test_a_pause_of_a_standby_counts_for_its_lag_at_once(t):
+    c = t.cluster(1, http=True)
+    far, = add_standbys(c, 1)
+    wait(lambda: lag_s(far, far) < 1, 10, "the standby's metric")
+    with ThreadPoolExecutor(1) as thread:
+        with paused([far]):
+            time.sleep(1)  # heartbeats wait in its socket
+            lose([c[1]])
+            first = thread.submit(lag_s, far, far)
+            time.sleep(2)
+        for lag in (first.result(), *(lag_s(far, far) for _ in range(20))):
+            check(lag > 1.8, f"a lag of {lag} s, two seconds after the loss of the voter")
+    check("No leader is known" in text_of(c, "standby", "status", at=far), "the sentence")
 
 
 def test_a_member_that_is_to_join_creates_no_cluster(t):

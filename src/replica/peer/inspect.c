@@ -63,7 +63,7 @@ static void fill_place(struct replica *r, const struct replica_view *v,
     report->priority = v->priority;
     for (unsigned i = 0; i < v->n_peers; i++) {
         if (v->peers[i].incarnation == report->incarnation)
-            report->standby_lag = v->peers[i].standby_lag;
+            report->standby_lag = replica_standby_lag(v, i);
         uint64_t us = inspect_round_trip_us(r, v->peers[i].incarnation);
         if (!us) continue;
         report->reached[report->n_reached] = v->peers[i].incarnation;
@@ -134,7 +134,7 @@ void inspect_self(struct replica *r, struct member_report *report) {
                                  p->silence_ms == UINT64_MAX ? 0 : p->silence_ms,
                                  !p->online,
                                  p->clock,
-                                 p->standby_lag};
+                                 replica_standby_lag(&v, i)};
     }
     for (const struct replica_holder *h = v.held_by; h < v.held_by + v.n_held_by; h++) {
         if (h->kind == HOLDER_MEMBER)
