@@ -137,7 +137,7 @@ static int check_names(const struct rates *o) {
     for (enum side p = USER; p < PARTS; p++)
         if (slice_is(o->parts[p].name, "*") || slice_is(o->parts[p].name, DEFAULT))
             return cli_usage(NULL, "a quota has no patterns: use --default-%s", part_names[p]);
-    if (slice_is(user, "anonymous"))
+    if (slice_is(user, "anonymous") || slice_is(user, "-"))
         return cli_usage(NULL, "a caller without credentials is the user " QUOTA_ANONYMOUS);
     if (slice_is(o->parts[CLIENT].name, "-"))
         return cli_usage(NULL, "callers without a client id need --user or --default-client");
