@@ -40,7 +40,8 @@ def test_the_guides_programs_compile_and_run(t):
             source = f"#include <replog/client.h>\n{source}\nint main(void) {{ (void)run; }}\n"
         program = build_program(t, source, package, pc_dir, f"guide{i}")
         t.run(program, c.endpoints, cwd=t.dir).ok()
-    sound(len(c.read()) >= 10000, "the appends of the guide are in the log")
+    equal([[r["key"] for r in c.read("--log", log)] for log in ("accounts", "billing")],
+          [["account:ann", "account:bob"], ["lock", "invoices", "lock"]], "the guide's appends")
 
 
 def test_the_import_of_the_guide_skips_no_line_that_was_refused(t):
