@@ -5,13 +5,16 @@ enum { VARINT_MAX_BYTES = 10 };
 /* ---- Reading */
 
 static bool read_long_varint(struct pb_reader *r, uint64_t *value) {
+    const uint8_t *at = r->data;
+    const size_t left = (size_t)(r->end - at);
     uint64_t v = 0;
-    for (unsigned shift = 0; shift < 70; shift += 7) {
-        if (r->data == r->end) return false;
-        uint8_t byte = *r->data++;
-        if (shift == 63 && byte > 1) return false; /* more than 64 bits */
-        v |= (uint64_t)(byte & 0x7f) << shift;
-        if (!(byte & 0x80)) {
+#pragma GCC unroll 10
+    for (unsigned i = 0; i < VARINT_MAX_BYTES; i++) {
+        if (i == left) return false;
+        if (i == VARINT_MAX_BYTES - 1 && at[i] > 1) return false; /* more than 64 bits */
+        v |= (uint64_t)(at[i] & 0x7f) << 7 * i;
+        if (!(at[i] & 0x80)) {
+            r->data += i + 1;
             *value = v;
             return true;
         }
@@ -113,15 +116,26 @@ static size_t write_key(uint8_t *at, uint32_t number, enum pb_wire_type wire_typ
     return write_varint(at, (uint64_t)number << 3 | wire_type);
 }
 
+/* Writes a key and a varint. That happens in place if the buffer has room for the longest ones. */
+static inline void put_pair(struct buffer *b, uint32_t number, enum pb_wire_type wire_type,
+                            uint64_t value) {
+    uint8_t pair[2 * VARINT_MAX_BYTES];
+    const bool has_room = !b->failed && b->capacity >= b->size_bytes + sizeof pair;
+    uint8_t *at = has_room ? b->data + b->size_bytes : pair;
+    size_t n = write_key(at, number, wire_type);
+    n += write_varint(at + n, value);
+    if (has_room)
+        b->size_bytes += n;
+    else
+        buffer_append(b, pair, n);
+}
+
 void pb_put_varint(struct buffer *b, uint32_t number, uint64_t value) {
     if (value) pb_put_present(b, number, value);
 }
 
 void pb_put_present(struct buffer *b, uint32_t number, uint64_t value) {
-    uint8_t field[2 * VARINT_MAX_BYTES];
-    size_t n = write_key(field, number, PB_VARINT);
-    n += write_varint(field + n, value);
-    buffer_append(b, field, n);
+    put_pair(b, number, PB_VARINT, value);
 }
 
 void pb_put_fixed64(struct buffer *b, uint32_t number, uint64_t value) {
@@ -133,10 +147,7 @@ void pb_put_fixed64(struct buffer *b, uint32_t number, uint64_t value) {
 }
 
 void pb_put_bytes_header(struct buffer *b, uint32_t number, size_t size_bytes) {
-    uint8_t header[2 * VARINT_MAX_BYTES];
-    size_t n = write_key(header, number, PB_BYTES);
-    n += write_varint(header + n, size_bytes);
-    buffer_append(b, header, n);
+    put_pair(b, number, PB_BYTES, size_bytes);
 }
 
 void pb_put_bytes(struct buffer *b, uint32_t number, const void *data, size_t size_bytes) {
