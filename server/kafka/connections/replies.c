@@ -111,7 +111,9 @@ uint64_t replies_check_pace(struct connection *c) {
     struct replies *all = &c->port->replies;
     if (unsent_bytes(c) == 0) return UINT64_MAX;
     uint64_t due_ms = min_u64(c->written_ms + SILENCE_MS, c->moved_ms + WHOLE_MS);
-    if (c->now_ms < due_ms) return due_ms;
+    /* A socket can gain a little room without reporting it. Each look fills that room, which would
+     * otherwise count as progress only when the silence ends. */
+    if (c->now_ms < due_ms) return min_u64(due_ms, c->now_ms + LOOK_MS);
     mutex_lock(&all->lock);
     const struct connection *first = TAILQ_FIRST(&all->queue);
     bool blocks = first && all->used_bytes + first->reply.awaited_bytes > LIMIT_BYTES;
