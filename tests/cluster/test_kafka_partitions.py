@@ -124,10 +124,12 @@ def test_a_topic_is_copied_one_partition_at_a_time(t):
     copy("a", "a#1").fails("replog topic copy")
     expect_health(c, "partition_missing", "a#1 is missing")
     k.create("existing", 2)
-    for name, log in (("a#1", "a#1"), ("b#1", "a#1"), ("b", "a#0"), ("existing#1", "a#1")):
+    copy("existing#1", "a#1").fails("other offsets")  # it cannot begin at offset 2
+    equal(k.read("existing", 0, 1), [], "the records after the refusal")
+    for name, log in (("a#1", "a#1"), ("b#1", "a#1"), ("b", "a#0")):
         copy(name, log).ok()
     equal(k.grow("b", 2), 0, "the partitions of the copy under another name")
-    for topic in ("a", "b", "existing"):
+    for topic in ("a", "b"):
         equal((k.offset(topic, wire.EARLIEST, 1), k.read(topic, 2, 1)),
               ((0, 2), records[2:]), topic)
     expect_health(c, "healthy")

@@ -4,6 +4,7 @@ import concurrent.futures
 
 from harness import SLOW, check, checkpoint_of, equal, wait
 from operations import join, waits_at
+from standbys import add_standbys
 from stock_grpc import Stub, fails, trailers_of
 
 T = 20 * SLOW
@@ -120,9 +121,12 @@ def administer(t, c, call, seq):
     call("MoveLeader", id=call("Status").leader)
     check(call("Checkpoint").seq > seq, "Checkpoint appends a record")
     equal(call("Truncate", upto=seq).requested, seq, "Truncate")
-    join(c, t.node(4))
-    wait(lambda: waits_at(c, 4), T, "the new directory waits")
-    check(call("ChangeMember", change=call.pb.ADD, id=4, learner=True).config_seq > seq, "ADD")
+    add_standbys(c, 1)
+    c.wait_equal()
+    check(call("Promote").old_cluster_runs, "no promotion is needed")
+    join(c, t.node(5))
+    wait(lambda: waits_at(c, 5), T, "the new directory waits")
+    check(call("ChangeMember", change=call.pb.ADD, id=5, learner=True).config_seq > seq, "ADD")
 
 
 def test_a_follower_accepts_every_method(t):

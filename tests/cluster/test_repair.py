@@ -262,4 +262,5 @@ def test_the_scrub_continues_after_a_restart(t: Test) -> None:
     wait(lambda: "scrub_finished" in node.log(), 20, "the round ends")
     first_round = node.log().partition("scrub_finished")[0]
     equal(first_round.count("scrub_found_damage"), 1, "the damage after the saved place")
-    wait(lambda: h.count("scrub_found_damage") >= 3, 30, "a whole round follows")
+    wait(lambda: h.count("scrub_finished") >= 2, 30, "a whole round follows")
+    check("scrub_found_damage" in node.log().split("scrub_finished")[1], "the earlier damage")

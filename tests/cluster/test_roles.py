@@ -11,7 +11,7 @@ from stock_grpc import T, grpc, messages_of, outcome, tls_channel
 
 ROLES = ["none", "logs", "read", "append", "admin", "member"]
 # The methods that need less than admin. All others of the services Log, Logs and Admin need that.
-LOGS = ["Status", "Kafka", "ListLogs", "CreateTopic"]
+LOGS = ["Status", "Kafka", "ListLogs", "CreateTopic", "ListCallers"]
 READ = ["Get", "GetMany", "Read", "Scan", "CommitPosition", "ListConsumers",
         "Work", "ListJobs", "RetryJobs", "SkipJob", "ListTimers", "ExportKept",
         "RetryDelayedJobs", "RetryDeadLetters", "CountPartitions"]

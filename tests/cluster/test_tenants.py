@@ -37,6 +37,7 @@ REQUESTS = {
     "InitCluster": {}, "ChangeMember": {"change": "REMOVE", "id": 3}, "MoveLeader": {"id": 3},
     "Verify": {}, "Backup": {}, "SetLogLevel": {"level": "debug"}, "Archive": {}, "Upgrade": {},
     "AlignTime": {}, "Erase": {}, "AcceptGap": {"end_offset": 1}, "CountPartitions": {},
+    "Promote": {},
 }
 # Tenants may call these. Other tests of this file check their replies.
 SHARED = {"Status", "ListLogs", "OpenSession", "CloseSession", "ListSessions",
