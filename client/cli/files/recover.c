@@ -189,7 +189,7 @@ int cmd_recover(struct cli *cli, int argc, char **argv) {
             argv[optind]);
     (void)cli_flush();
     fprintf(stderr,
-            "replog: warning: any users, passwords and ACLs are back as of seq %" PRIu64
+            "replog: warning: any users, passwords, ACLs and quotas are back as of seq %" PRIu64
             ": repeat later revocations; see 'replog user list' and 'replog acl list'\n",
             a.last.seq);
     return CLI_DONE;
