@@ -97,7 +97,8 @@ def test_no_acl_gives_the_role_admin_or_the_reserved_logs(t):
     for node in (leader, site.c.others(leader)[0]):
         channel, metadata = site.channel(node), [("authorization", f"Bearer {token}")]
         for service, method, path in methods(t):
-            is_open = method in ("Status", "Kafka", "ListLogs") or "Session" in method
+            is_open = (method in ("Status", "Kafka", "ListLogs", "ListCallers")
+                       or "Session" in method)
             if service == "Peer" or not is_open:  # an empty request is for the default log
                 code, text = outcome(channel, path, metadata)
                 check(code == DENIED or service == "Logs" and code == "INVALID_ARGUMENT",
