@@ -82,6 +82,7 @@ def test_mistakes_with_quotas_are_explained(t):
             "apply": "--yes", "apply --yes --user a": "ENTRY", "list --yes": "for apply",
             "set --user a --client-id b --produce 1M": "needs --client",
             "set --user anonymous --produce 1M": "ANONYMOUS",
+            "set --user - --produce 1M": "ANONYMOUS",
             "set --client - --produce 1M": "--user",
             "set --user User:a --produce 1M": "without User:"}.items():
         result = quota(c, text)

@@ -113,6 +113,15 @@ def test_a_switch_names_what_prevents_it(t):
     equal(standby(c, "switch", "--fewer-voters").ok().json[0]["standbys"], [1, 2, 3], "standbys")
 
 
+def test_a_switch_without_voters_points_to_the_promotion(t):
+    c = t.cluster(1)
+    voter, = c.nodes
+    far, = add_standbys(c, 1)
+    voter.kill()
+    wait(lambda: "No leader is known" in text_of(c, "standby", "status", at=far), 20, "the loss")
+    c.cli("--timeout", "2s", "standby", "switch").fails("use 'replog standby promote'")
+
+
 def test_a_promotion_keeps_the_records_and_old_members_return_as_standbys(t):
     c = t.cluster(3)
     near, far = list(c.nodes), add_standbys(c)
