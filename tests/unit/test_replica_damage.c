@@ -158,13 +158,19 @@ static void read_errors_of_running_members_pass(void **state) {
 
 /* ---- Damage */
 
+/* In some rounds, the damaged entries of the two alternate, so that each needs several turns. */
 static void two_damaged_tables_suffice_after_the_third_member_is_lost(void **state) {
-    (void)state;
-    harm_stop_all(w);
-    harm_table(w, 1);
-    harm_table(w, 2);
-    lose(3);
-    assert_whole();
+    for (unsigned round = 0; round < 6; round++) {
+        harm_stop_all(w);
+        for (uint64_t id = 1; id <= 2; id++) {
+            harm_table(w, id);
+            member(id)->disk.rot.share += 2 * round;
+        }
+        lose(3);
+        assert_whole();
+        finish(state);
+        start(state);
+    }
 }
 
 static void a_damaged_table_stays_while_nobody_can_replace_it(void **state) {

@@ -124,11 +124,24 @@ static bool has_file(unsigned file) {
     return access(path_of_file(file), F_OK) == 0;
 }
 
+/* Stands for tables that do not open on their own. */
+static bool list_no_key(struct store *s, const struct store_range *range,
+                        void (*visit)(struct slice key, void *user), void *user) {
+    (void)s;
+    (void)range;
+    (void)visit;
+    (void)user;
+    return true;
+}
+
 /* Checks that a salvage keeps each readable entry, and its file. Returns the number of others. */
-static unsigned salvage(void) {
+static unsigned salvage(bool tables_open_alone) {
     unsigned n_lost = 0;
     for (unsigned file = 1; file <= RUNS / FILE_RUNS; file++) touch(path_of_file(file));
     struct store *old = open_old(), *index;
+    struct store_ops ops = *old->ops;
+    if (!tables_open_alone) ops.each_table_key = list_no_key;
+    old->ops = &ops;
     assert_int_equal(salvage_into(&index, old), REPLOG_OK);
     for (unsigned n = 0; n < RUNS; n++) {
         bool is_readable = has_run(old, n);
@@ -150,7 +163,8 @@ static void the_entries_between_damaged_blocks_are_kept(void **state) {
             rng = hash64(&rng, sizeof rng);
             flip(0, places[i] = 50 + 220 * i + (unsigned)(rng % 220));
         }
-        assert_in_range(salvage(), 1, RUNS / 5);
+        assert_in_range(salvage(true), 1, RUNS / 5);
+        assert_in_range(salvage(false), 1, RUNS / 5);
         for (unsigned i = 0; i < FLIPS; i++) flip(0, places[i]);
     }
 }
@@ -159,7 +173,7 @@ static void the_entries_between_damaged_blocks_are_kept(void **state) {
 static void the_first_block_of_a_table_costs_only_its_own_entries(void **state) {
     (void)state;
     flip(0, 1);
-    assert_in_range(salvage(), 1, FILE_RUNS);
+    assert_in_range(salvage(true), 1, FILE_RUNS);
 }
 
 static bool is_suspect(struct run_place place) {
@@ -235,16 +249,6 @@ static void a_damaged_block_costs_no_entry_of_another_table(void **state) {
     assert_int_equal(access(tmp_dir_path((char[TMP_PATH_BYTES]){0}, dir, "old/intact"), F_OK), -1);
     store_close(index);
     store_close(old);
-}
-
-/* Stands for tables that do not open on their own. */
-static bool list_no_key(struct store *s, const struct store_range *range,
-                        void (*visit)(struct slice key, void *user), void *user) {
-    (void)s;
-    (void)range;
-    (void)visit;
-    (void)user;
-    return true;
 }
 
 static void a_salvage_that_can_read_no_entry_frees_no_run(void **state) {
