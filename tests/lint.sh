@@ -90,9 +90,9 @@ changed_files() {
 find_sources() {
     is_the_version clang-tidy || return 77
     [ -f "$build/compile_commands.json" ] || { why="no $build/compile_commands.json"; return 77; }
-    # Only a benchmark installs the headers of the systems in peers/.
+    # Only a benchmark installs the headers for peers/. A test generates those for the stock client.
     sources=$(c_files | grep -P '^(src|server|client|tests)/(?!bench/peers/).*\.cc?$' | not_exempt |
-        grep "^$folder/[^/]*\$" || true)
+        grep -v /stock_client.cc | grep "^$folder/[^/]*\$" || true)
     [ "$changed" = 1 ] || [ "${#since[@]}" != 0 ] || return 0
     local new included
     new=$(changed_files "${since[1]:-HEAD}" && git ls-files -o --exclude-standard) || return 0

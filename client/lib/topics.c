@@ -77,7 +77,7 @@ static replog_status open_partitions(replog_client *topic, struct slice name, si
 
 replog_status replog_topic_partitions(replog_client *topic, uint32_t timeout_ms,
                                       replog_client ***logs, size_t *n, replog_error *err) {
-    struct slice name;
+    struct slice name = {0};
     struct buffer request = {0};
     struct client_reply reply;
     uint32_t count = 0;

@@ -86,7 +86,7 @@ static void touch_locked(struct usage *all, struct account *a, uint64_t now_ms) 
 static void make_room_locked(struct usage *all, uint64_t now_ms) {
     for (int i = 0; i < LOOKS && all->n >= USAGE_MAX_ACCOUNTS; i++) {
         struct account *a = TAILQ_FIRST(&all->by_age);
-        if (a->refs == 1)
+        if (a->refs == 1) // NOLINT(clang-analyzer-unix.Malloc): a freed one has left the list
             remove_locked(all, a);
         else
             touch_locked(all, a, now_ms);
@@ -260,6 +260,7 @@ struct shares *usage_shares(const struct server *s) {
 void usage_free(struct server *s) {
     struct usage *all = s->usage;
     if (!all) return;
+    // NOLINTNEXTLINE(clang-analyzer-unix.Malloc): a freed one has left the list
     while (all->n) remove_locked(all, TAILQ_FIRST(&all->by_age));
     rights_unref(all->quotas);
     mutex_destroy(&all->lock);

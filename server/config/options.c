@@ -416,6 +416,7 @@ static replog_status take_entry(void *user, const struct ini_entry *entry, replo
         return error_set(err, REPLOG_INVALID_ARGUMENT,
                          "\"%.60s\" is in section [%s]; put the line [replogd] above it",
                          entry->name ? entry->name : entry->value, entry->section);
+    CHECK(entry->name || f->last);
     const struct spec *spec = entry->name ? find_spec(entry->name) : f->last;
     if (!spec)
         return error_set(err, REPLOG_INVALID_ARGUMENT, "unknown key \"%s\"%s", entry->name,

@@ -56,7 +56,7 @@ void metrics_render_callers(struct server *s, struct buffer *out) {
     gauge(out, "callers", "Pairs of a user and a client id, in the last hour.", n);
     for (size_t f = 0; f < sizeof families / sizeof *families; f++) {
         head(out, families[f].name, "counter", families[f].help);
-        for (size_t i = 0; i < min_u64(n, MAX_CALLERS); i++) {
+        for (size_t i = 0; rows && i < min_u64(n, MAX_CALLERS); i++) {
             for (unsigned kind = 0; kind < families[f].n_kinds; kind++) {
                 buffer_printf(out, "replog_%s{", families[f].name);
                 put_labels(out, &rows[i], s->options.http_log_names);

@@ -115,6 +115,7 @@ static void render(const struct inventory *v, struct buffer *out) {
     const struct group_figures *all = &v->group_figures;
     const struct choice c = choose(v);
     out->failed |= !c.groups;
+    if (!c.groups) return;
     gauge(out, "kafka_groups", "Groups of Kafka's clients.", all->n_groups);
     gauge(out, "kafka_groups_members", "Their members.", all->members);
     gauge(out, "kafka_groups_lag_records", "The lag of all groups.", all->lag);

@@ -171,8 +171,10 @@ static void on_close(struct byte_stream *stream) {
     t->is_closed = true;
     t->held_bytes = t->out.size_bytes;
     bool is_own = t->request.done;
-    if (is_own) LIST_REMOVE(t, link);
-    if (t->call) answer_locked(t, 0);
+    if (is_own)
+        LIST_REMOVE(t, link);
+    else if (t->call)
+        answer_locked(t, 0);
     mutex_unlock(&port->tunnel_lock);
     if (is_own) pass_on(t);
 }

@@ -235,7 +235,7 @@ static replog_status search(const struct unary *u, replog_error *err) {
     for (struct search *s = search_of(u); s->stage < FINISHED; next_stage(u)) {
         for (; s->index < count_hits(u); s->index++) {
             struct hit *hit = &hits_of(u)[s->index];
-            struct key_version found;
+            struct key_version found = {0};
             if (!is_due(u, hit)) continue;
             replog_status status = s->stage == VIEWS ? ask_view(u, s->index, NULL, &found, err)
                                                      : read_slice(u, NULL, err);

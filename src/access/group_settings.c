@@ -41,7 +41,7 @@ bool group_settings_are_unconfirmed(const struct rights *t, struct slice group) 
 struct share_settings group_settings_of(const struct rights *t, struct slice group) {
     struct share_settings s = share_settings_usual();
     s.version = 1 + (t ? t->seq : 0);
-    for (struct right_range r = range_of(t, group); r.first < r.end; r.first++) {
+    for (struct right_range r = range_of(t, group); t && r.first < r.end; r.first++) {
         const struct share_setting *row = row_of(t->items[r.first], r.skip_bytes);
         if (row) (void)share_settings_set(&s, row, t->items[r.first]->value, NULL);
     }

@@ -338,6 +338,7 @@ static void merge_meta(struct merge *m) {
     struct apply_config config = {0};
     m->section = &meta;
     for (const struct reader *r = m->j->readers; r < m->j->readers + m->j->n_readers; r++)
+        // NOLINTNEXTLINE(clang-analyzer-core.NullDereference): each source has a store
         if (is_source(m, r) && !r->store->ops->meta_each(r->store, put_meta, m, NULL)) return;
     if (m->start->is_sound) note_missing(m, (struct slice){0}, (struct slice){0});
     if (!m->to) return;

@@ -143,7 +143,7 @@ static replog_status search_files(struct search *s, replog_error *err) {
         uint64_t file = get_u64(all.data + at), offset = 0;
         size_t n_runs = array_count_below(s->files.data, n, 8, file + 1) -
                         array_count_below(s->files.data, n, 8, file);
-        if (n_runs && n_runs == meta_of(s, INDEX_META_FILE, file)) continue;
+        if (s->index && n_runs && n_runs == meta_of(s, INDEX_META_FILE, file)) continue;
         while (status == REPLOG_OK)
             status = remains_read(&s->dir, file, &offset, take_items, s, err);
         if (status == REPLOG_NOT_FOUND) status = REPLOG_OK;

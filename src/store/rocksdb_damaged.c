@@ -168,7 +168,7 @@ void rocks_add_newest(rocksdb_t *db, const char *dir, const struct damaged_table
     rocksdb_ingestexternalfileoptions_t *options = rocksdb_ingestexternalfileoptions_create();
     rocksdb_ingestexternalfileoptions_set_move_files(options, 1);
     for (size_t i = 0; !*text && i < 2 * d->n; i++) { /* those of compactions first */
-        const struct damaged_table *t = &d->items[i % d->n];
+        const struct damaged_table *t = &d->items[i < d->n ? i : i - d->n];
         const struct wal_path path = table_path(dir, t->number, NEWEST);
         if (rocks_table_is_flushed(t->table) == (i >= d->n) && !access(path.text, F_OK))
             rocksdb_ingest_external_file(db, &(const char *){path.text}, 1, options, text);

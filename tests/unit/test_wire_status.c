@@ -128,7 +128,7 @@ static struct member_report example_report(void) {
                                   .chain = 16,
                                   .n_views = 2,
                                   .n_held_by = 2,
-                                  .views = {{1, 2, 3, 4, 5, 6, 7, true, {0}}, {.id = 300}},
+                                  .views = {{1, 2, 3, 4, 5, 6, 7, true, {0}, 8}, {.id = 300}},
                                   .figures = {"1.2", "low", 1, 2, 3, 4, {0, 5}, {6}, 2, 1},
                                   .is_lagging = true,
                                   .events = {{8, LOG_WARN, "member_away peer=3"}},

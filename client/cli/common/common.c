@@ -162,7 +162,7 @@ int cli_option(struct cli *cli, int argc, char **argv, const struct option *own)
         if (at < 0 && option == 'e') at = (int)n, option = 1001;
         /* Connecting reports the errors of the list. */
         if (option == 1001) (void)address_list_clean(optarg, optarg, NULL);
-        if (at >= 0 && optarg && !note_value(cli, all[at].name, at >= (int)n)) return '?';
+        if (at >= 0 && all[at].has_arg && !note_value(cli, all[at].name, at >= (int)n)) return '?';
         switch (option) {
         case 1001:
             cli->endpoints = optarg;

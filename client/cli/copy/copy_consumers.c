@@ -240,6 +240,7 @@ static replog_status find_seqs(struct copy *c, struct consumer_plan *p) {
     }
     for (size_t i = 0; !status && (place = place_at(p, i)); i++) status = to_seq(c, &at, place);
     replog_reader_close(at.reader);
+    // NOLINTNEXTLINE(clang-analyzer-core.NullDereference): the first place is never NULL
     if (!p->settings) p->jobs.waiting_place = p->consumer.next_seq;
     return status;
 }

@@ -139,7 +139,7 @@ void fetch_session_close(struct connection *c) {
 }
 
 /* Checks the limit first, because a client whose session is declined asks again in each fetch. */
-static bool open_session(const struct request *r) {
+static struct fetch_session *open_session(const struct request *r) {
     const struct kafka_fetch_request *in = r->in;
     struct connection *c = r->c;
     size_t size_bytes = atomic_load(&c->port->session_bytes);
@@ -147,7 +147,7 @@ static bool open_session(const struct request *r) {
         size_bytes += in->topics.items[i].partitions.n *
                       (entry_bytes(in->topics.items[i].name) + 2 * sizeof(void *));
     struct fetch_session *s = size_bytes < PORT_SESSION_BYTES ? calloc(1, sizeof *s) : NULL;
-    if (!s) return false;
+    if (!s) return NULL;
     c->session = s;
     s->port = c->port;
     s->has_ids = r->version >= FETCH_IDS_VERSION;
@@ -157,7 +157,7 @@ static bool open_session(const struct request *r) {
     TAILQ_INIT(&s->joined);
     TAILQ_INIT(&s->changed);
     (void)atomic_fetch_add(&c->port->n_sessions, 1);
-    return charge(s, sizeof *s);
+    return charge(s, sizeof *s) ? s : NULL;
 }
 
 /* Applies the changes of a request. Returns false if the session must end. */
@@ -203,8 +203,8 @@ struct fetch_session *fetch_session_begin(struct request *r) {
         return NULL;
     }
     /* After a refusal, an id may only seem unknown, and its entry would stay so. */
-    if (!r->refusal.status && (!opens || open_session(r)) && update(c->session, in))
-        return c->session;
+    struct fetch_session *s = r->refusal.status ? NULL : opens ? open_session(r) : c->session;
+    if (s && update(s, in)) return s;
     fetch_session_close(c);
     stats_add(&c->port->declined_sessions, 1);
     if (!opens) out->error_code = KAFKA_FETCH_SESSION_ID_NOT_FOUND;

@@ -90,7 +90,7 @@ enum kafka_error mixed_group_upgrade(const struct kafka_group *from, struct cons
     for (const struct group_member *m = from->members; all && m < from->members + from->n; m++)
         if (!error && !m->is_new)
             error = adopt(from, m, to, cluster_id, &all[to->n_seats], &arena, now_ms);
-    int64_t n_kept = error || arena.failed ? 0 : give_all(to, all, catalog);
+    int64_t n_kept = error || !all || arena.failed ? 0 : give_all(to, all, catalog);
     if (n_kept < 0) error = KAFKA_GROUP_MAX_SIZE_REACHED;
     if (arena.failed || to->failed) error = KAFKA_COORDINATOR_NOT_AVAILABLE;
     kafka_arena_free(&arena);
