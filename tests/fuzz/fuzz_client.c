@@ -82,6 +82,7 @@ struct rpc_call *rpc_start_with(struct rpc_channel *channel, const char *path, u
     for (size_t i = 0; i < n; i++)
         CHECK(!strcmp(headers[i].name, "replog-forward") ||
               !strcmp(headers[i].name, "replog-large") ||
+              !strcmp(headers[i].name, "replog-throttle") ||
               !strcmp(headers[i].name, "replog-cluster"));
     CHECK(!strncmp(path, "/replog.v1.Log/", 15) || !strncmp(path, "/replog.v1.Logs/Append", 22) ||
           !strcmp(path, "/grpc.health.v1.Health/Check") || !strcmp(path, VERSION_PATH));
