@@ -57,7 +57,7 @@ def omit_deleted(logs):
 
 def log_option(c, name):
     """Returns the option for a log. The first of several partitions has its own name from 0.9."""
-    has_first_name = name == "orders" and c.status()["feature_level"] > 16
+    has_first_name = name == "orders" and c.status().get("feature_level", 0) > 16
     return "--log", name + "#0" * has_first_name
 
 
