@@ -97,7 +97,7 @@ def test_100_producers_and_100_consumers_cause_no_election(t, port):
     def commands(i):
         if port == "native":
             # They stand for other machines. With the members' priority, they would leave a thread
-            # of the leader a few percent of a processor, which is too little for its heartbeats.
+            # of the leader a tenth of a processor or less, and its heartbeats would come too late.
             head = "nice", "-19", t.replog, "-e", c.endpoints, "--timeout=300s", "--log", f"a#{i}"
             return ((*head, "read", "--follow", "--count", "1"),
                     (*head, "append", "", "--value-file", path))
