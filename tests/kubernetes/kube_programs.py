@@ -2,6 +2,7 @@
 
 import hashlib
 import json
+import re
 import shutil
 from pathlib import Path
 
@@ -39,6 +40,10 @@ def search_path(t):
             "/usr/sbin:/usr/bin:/sbin:/bin")
 
 
+def libraries_of(t, program):
+    return {*re.findall(r"=> (/\S+)", t.run("ldd", program).ok().out.decode())}
+
+
 def write_images(t):
     """Writes images.tar, and the manifests of 0.8. The images of 0.8 and of the pods' sandbox are
     the new image with one more layer."""
@@ -46,6 +51,9 @@ def write_images(t):
     old, top = built_commit(t, RELEASES["0_8"][0], True), Path(t.dir, "images")
     shutil.copytree(old / "deploy/kubernetes", Path(t.dir, "manifests-0.8"))
     programs = shutil.copytree(old / "build/bin", top / "usr/bin")
+    (top / "usr/lib").mkdir()
+    for library in libraries_of(t, programs / "replogd") - libraries_of(t, t.replogd):
+        shutil.copy(library, top / "usr/lib")
     t.run("cc", "-xc", "-o", programs / "pause", "-",
           stdin=b"#include <unistd.h>\nint main(void) { return pause(); }").ok()
     t.run("tar", "-cf", top / "old.tar", "-C", top, "--remove-files", "usr").ok()
