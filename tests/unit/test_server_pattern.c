@@ -66,11 +66,12 @@ static void counts_are_exact_up_to_the_longest_name(void **state) {
 }
 
 static void invalid_and_excessive_patterns_are_refused(void **state) {
-    static const char *const texts[] = {"(",       ")",         "*a",
-                                        "[a",      "[b-a]",     "a{2,1}",
-                                        "\\",      "\\p{Nope}", "(((a|b){99}){99}){99}",
-                                        "(?!a).*", "(?<!a)b",   "(a)\\1",
-                                        "a++",     "\\pL{200}"};
+    static const char *const texts[] = {"(",        ")",         "*a",
+                                        "[a",       "[b-a]",     "a{2,1}",
+                                        "\\",       "\\p{Nope}", "(((a|b){99}){99}){99}",
+                                        "(?!a).*",  "(?<!a)b",   "(a)\\1",
+                                        "a++",      "\\pL{200}", "(?<n>?i)a",
+                                        "(?<n>?:a)"};
     (void)state;
     for (size_t i = 0; i < sizeof texts / sizeof *texts; i++)
         assert_int_equal(try(texts[i], "a"), REPLOG_INVALID_ARGUMENT);

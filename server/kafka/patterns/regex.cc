@@ -7,10 +7,12 @@ struct regex : RE2 {
 };
 
 /* RE2J has groups of the form (?<name>...), which RE2 lacks before 2023. This removes their names.
- * The first three alternatives skip quotations, escapes and classes. */
+ * The first alternatives skip quotations, escapes, classes, and a name that a '?' follows: without
+ * its name, the invalid (?<n>?i) would be a flag. */
 static void remove_group_names(std::string *text) {
     static const char parts[] =
-        R"re((?s)(\\Q.*?(?:\\E|$)|\\.|\[\^?\]?(?:\[:\^?\w+:\]|\\.|[^\]])*\]?)|(\()\?<\w+>)re";
+        R"re((?s)(\\Q.*?(?:\\E|$)|\\.|\[\^?\]?(?:\[:\^?\w+:\]|\\.|[^\]])*\]?|\(\?<\w+>\?))re"
+        R"re(|(\()\?<\w+>)re";
     if (text->find("(?<") != std::string::npos)
         (void)RE2::GlobalReplace(text, RE2(parts, RE2::Quiet), R"(\1\2)");
 }
