@@ -439,8 +439,10 @@ void oracle_note_first_seqs(struct oracle *o) {
         uint64_t first = wal ? wal_first_seq(wal) : 0;
         if (first <= o->highest_base_seq) continue;
         o->highest_base_seq = first - 1;
-        bool may_be_carried =
-            first - 1 <= o->carried_seq || (o->may_have_logs && sim_has_lost(o->sim));
+        /* After a loss, the oracle sees no CARRY. An erasure carries without named logs, too. */
+        bool may_be_carried = first - 1 <= o->carried_seq ||
+                              (sim_has_lost(o->sim) &&
+                               (o->may_have_logs || first - 1 <= sim_node_carried(o->sim, id)));
         if (first - 1 > o->most_truncated && !may_be_carried)
             sim_fail(o->sim,
                      "[truncation] the log of member %" PRIu64 " begins at %" PRIu64 ", but "
