@@ -15,6 +15,7 @@
 
 struct sim_store_rot {
     unsigned share;      /* not 0: scans of everything fail at this share of the keys */
+    unsigned next_share; /* they also fail at this one */
     bool is_found;       /* store_ops.check finds damage */
     bool stays_shut;     /* it opens only with STORE_INTACT_TABLES */
     bool refuses_writes; /* it does not open with STORE_TO_WRITE */

@@ -163,7 +163,9 @@ static replog_status store_scan_next(struct store_scan *scan, struct store_op *e
         status = k->ops->scan_next(k->inner, entry, err);
     }
     if (k->n_before > 0) k->n_before--;
-    if (status == REPLOG_OK && k->is_of_all && share_of(entry) == rot_of(k->store)->share)
+    const struct sim_store_rot *rot = rot_of(k->store);
+    if (status == REPLOG_OK && k->is_of_all &&
+        (share_of(entry) == rot->share || share_of(entry) == rot->next_share))
         return error_set(err, REPLOG_DATA_LOSS, "a table of the store cannot be read");
     return status;
 }

@@ -173,6 +173,21 @@ static void two_damaged_tables_suffice_after_the_third_member_is_lost(void **sta
     }
 }
 
+/* Each source is needed, and some of its turns fail at their first entry. */
+static void one_intact_copy_of_each_entry_suffices(void **state) {
+    for (unsigned round = 0; round < 6; round++) {
+        harm_stop_all(w);
+        for (unsigned id = 1; id <= 3; id++) {
+            harm_table(w, id);
+            member(id)->disk.rot.share = 3 * round + id;
+            member(id)->disk.rot.next_share = 3 * round + id % 3 + 1;
+        }
+        assert_whole();
+        finish(state);
+        start(state);
+    }
+}
+
 static void a_damaged_table_stays_while_nobody_can_replace_it(void **state) {
     (void)state;
     harm_stop_all(w);
@@ -401,6 +416,7 @@ int main(int argc, char **argv) {
         TEST(a_wal_that_lacks_applied_records_does_not_return),
         TEST(read_errors_of_running_members_pass),
         TEST(two_damaged_tables_suffice_after_the_third_member_is_lost),
+        TEST(one_intact_copy_of_each_entry_suffices),
         TEST(a_damaged_table_stays_while_nobody_can_replace_it),
         TEST(a_member_reports_a_wal_aside_from_its_start),
         TEST(a_store_that_opens_only_for_reading_is_replaced),
