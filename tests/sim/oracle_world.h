@@ -27,7 +27,7 @@ struct sim {
     size_t max_sessions;
     uint64_t evicted_session;
     bool has_lost;
-    uint64_t commit_seq;
+    uint64_t commit_seq, carried_seq;
     /* the end of the log that the test writes */
     uint64_t end_seq, end_chain, term;
 };
@@ -122,6 +122,10 @@ bool sim_must_progress(const struct sim *sim) {
 }
 struct wal *sim_node_wal(struct sim *sim, uint64_t id) {
     return sim->wal[id];
+}
+uint64_t sim_node_carried(struct sim *sim, uint64_t id) {
+    (void)id;
+    return sim->carried_seq;
 }
 struct store *sim_node_store(struct sim *sim, uint64_t id) {
     return sim->store[id];

@@ -362,6 +362,14 @@ static void truncated_further_than_asked(void **state) {
     assert_int_equal(wal_trim_head(world.wal[1], 2, NULL, &err), REPLOG_OK);
     sim_oracle_truncate_asked(&world, 1);
     MUST_FAIL("requested only up to 1", oracle_note_first_seqs(oracle_of(&world)));
+    /* What a member has carried counts only after a loss, and only up to its end. */
+    for (unsigned i = 0; i < 3; i++) {
+        oracle_of(&world)->highest_base_seq = 0;
+        world.has_lost = i > 0;
+        world.carried_seq = i == 1 ? 1 : 2;
+        if (i < 2) MUST_FAIL("requested only up to 1", oracle_note_first_seqs(oracle_of(&world)));
+    }
+    MUST_PASS(oracle_note_first_seqs(oracle_of(&world)));
     close_node_1();
 }
 
