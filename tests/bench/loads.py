@@ -29,7 +29,8 @@ REPLAY, PAUSE = "one reader replays a log from the {}", "pause after the leader 
 WAIT, MEMORY = "{} of 1,000 appends a second", "memory of a member"
 KEYED, VIEW = "batches of 100 with keys", "batches of 100 with keys and a key-value view"
 PYTHON = "one producer in Python, with keys"
-APPEND_S = 10  # three rounds of the headline loads must fit into 40 minutes
+APPEND_S = 10  # three rounds of the headline loads must fit into an hour
+COMPILING, COMPILED_ATTEMPTS = 0.1, 5  # a load counts if compilers take this share, or less
 FASTEST: dict[tuple[str, tuple], Settings] = {}  # by system and load, for the later rounds
 BATCHES = ("--inflight", 16, "--batch", 100)
 FASTEST_JOBS_PER_S = 20_000  # a backlog must last for a whole run
@@ -169,10 +170,22 @@ LOADS = {name: functools.partial(appends, name) for name in APPENDS} | {
                  workers, failover)}
 
 
+def once_compiled(s: System, load: Callable[..., Figures]) -> list[Figure]:
+    """Repeats a load while Java compiles its code, which can hide most of Kafka's rate."""
+    for _ in range(COMPILED_ATTEMPTS if s.o.scale == 1 else 1):
+        s.begin()
+        before_s, began = s.compiled_s(), time.monotonic()
+        figures = [*load(s)]
+        share = (s.compiled_s() - before_s) / (time.monotonic() - began) / (os.cpu_count() or 1)
+        if share <= COMPILING:
+            break
+        say(f"warning: the compilers of {s.name} took {share:.0%} of the processors")
+    return figures
+
+
 def run_all(s: System, results: Results, loads: dict[str, Callable[..., Figures]]) -> None:
     def run(name: str) -> Figures:
-        s.begin()
-        yield from (figure._replace(column=s.title) for figure in loads[name](s))
+        return (figure._replace(column=s.title) for figure in once_compiled(s, loads[name]))
 
     settle()
     try:

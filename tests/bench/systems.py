@@ -14,6 +14,7 @@ import queues
 from cluster import NODES, Cluster, Members
 from figures import Report, checked
 from links import Links
+from machine import worked_ns
 from processes import Failed
 
 Settings = tuple[str, ...]  # options of a load generator
@@ -47,6 +48,10 @@ class System:
     def settings(self, n_logs: int, inflight: int, batch: int) -> list[Settings]:
         """Returns the settings of the client that may be the fastest for a load."""
         return [()]
+
+    def compiled_s(self) -> float:
+        """Returns the processor time that the members have spent on compiling their own code."""
+        return 0
 
     def drop_view(self) -> None:
         """Makes the log of the next load one without a key-value view."""
@@ -171,7 +176,9 @@ class Kafka(Peer):
     more: tuple[str, ...] = ()
     lacks = ("keyed-view",)
     producer = ("kafka", "produce-with-few-polls")
-    warmup_s, tool_warmup_s, first_warmup_s = 8, 7, 25
+    warmup_s, tool_warmup_s = 8, 7
+    # Java compiles much of the code again after the first deletions of topics.
+    first_topics, first_loads = 5, ((10, 1, 1), (5, 256, 1), (5, 16, 100))  # s, in flight, batch
 
     @staticmethod
     def java(*args: object) -> list[str]:
@@ -196,12 +203,26 @@ class Kafka(Peer):
         return self.java(*kafka_broker.SERVE, path)
 
     def begin(self) -> None:
-        """Keeps the brokers, whose code Java has compiled. A new name deletes the old topics."""
+        """Keeps the brokers, whose code Java has compiled."""
         if not self.members:
             super().begin()
             if not self.network:  # there, the links set the rate
-                self.run(self.first_warmup_s * self.o.scale)
-                self.run(10 * self.o.scale, "--inflight", 256)
+                self.warm_up()
+        self.replace_topics()
+
+    def warm_up(self) -> None:
+        for _ in range(math.ceil(self.first_topics * self.o.scale)):
+            self.replace_topics()
+            for seconds, inflight, batch in self.first_loads:
+                self.run(seconds * self.o.scale, "--inflight", inflight, "--batch", batch)
+
+    def compiled_s(self) -> float:
+        brokers = self.members.nodes.values() if self.members else ()
+        return sum(ns for broker in brokers if broker.poll() is None
+                   for name, ns in worked_ns(broker.pid).items() if "Compiler" in name) / 1e9
+
+    def replace_topics(self) -> None:
+        """A new name deletes the old topics."""
         self.n_loads += 1
         self.leader()
         top = pathlib.Path(self.members.directory)

@@ -3,12 +3,14 @@
 import fcntl
 import functools
 import importlib.util
+import itertools
 import os
 import pathlib
 import re
 import resource
 import shutil
 import sys
+from types import SimpleNamespace
 from xml.etree import ElementTree
 
 import pytest
@@ -91,6 +93,24 @@ def test_a_load_on_a_busy_host_is_repeated(t):
     equal(passed, [True, True, False], "which loads pass")
     equal(results.tables["t"]["row"]["measured"]["values"], [20, 40], "the saved rates")
     check("--steal" in results.failures[0], "the advice")
+
+
+def test_a_load_is_repeated_while_java_compiles(t):
+    def attempts(scale, *shares):
+        now_s, compiled_s = itertools.count(), itertools.accumulate(
+            part * os.cpu_count() for share in shares for part in (0, share))
+        loads.time = SimpleNamespace(monotonic=now_s.__next__)
+        s = SimpleNamespace(name="kafka", o=SimpleNamespace(scale=scale), begin=lambda: None,
+                            compiled_s=compiled_s.__next__)
+        numbers = itertools.count(1)
+        return loads.once_compiled(s, lambda _: [next(numbers)])
+
+    bench_modules()
+    import loads
+    equal(attempts(1, 0.02), [1], "the attempt that counts with compilers at rest")
+    equal(attempts(1, 0.3, 0.2, 0.04), [3], "the one with compilers that come to rest")
+    equal(attempts(1, *[0.3] * 9), [5], "the one with compilers that never rest")
+    equal(attempts(0.02, 0.3), [1], "the one in a check of the benchmark")
 
 
 def test_a_difference_within_the_noise_is_marked(t):
