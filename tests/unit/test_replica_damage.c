@@ -132,16 +132,20 @@ static void a_wal_that_lacks_applied_records_does_not_return(void **state) {
     assert_int_not_equal(member(1)->incarnation, incarnation);
 }
 
+static void fail_to_read_a_key(uint64_t id) {
+    replog_error err;
+    struct sim_scope scope = sim_member_enter(member(id));
+    assert_int_equal(replica_get(member(id)->replica, (struct slice){0}, 0, slice_of_text("key 1"),
+                                 NULL, &(struct key_version){0}, &err),
+                     REPLOG_DATA_LOSS);
+    sim_member_leave(scope);
+    assert_true(replica_is_damaged(member(id)->replica));
+}
+
 static void run_with_errors(void) {
     for (uint64_t id = 1; id <= w->n; id++) {
-        replog_error err;
         harm_reads(w, id, SIM_STORE_DIR);
-        struct sim_scope scope = sim_member_enter(member(id));
-        assert_int_equal(replica_get(member(id)->replica, (struct slice){0}, 0,
-                                     slice_of_text("key 1"), NULL, &(struct key_version){0}, &err),
-                         REPLOG_DATA_LOSS);
-        sim_member_leave(scope);
-        assert_true(replica_is_damaged(member(id)->replica));
+        fail_to_read_a_key(id);
     }
     world_run(w, LONG_MS);
     assert_int_equal(count_asides(), 0);
@@ -154,6 +158,18 @@ static void read_errors_of_running_members_pass(void **state) {
     finish(state);
     start_alone(state); /* it has nobody to copy from */
     run_with_errors();
+}
+
+static void read_errors_that_end_just_in_time_cost_no_table(void **state) {
+    (void)state;
+    uint64_t life = member(1)->life;
+    harm_reads(w, 1, SIM_STORE_DIR "/table");
+    fail_to_read_a_key(1);
+    world_run(w, DAMAGE_PATIENCE_MS - 500);
+    fail_to_read_a_key(1);
+    harm_reads(w, 1, "");
+    assert_whole();
+    assert_int_equal(member(1)->life, life); /* new tables take a new start */
 }
 
 /* ---- Damage */
@@ -415,6 +431,7 @@ int main(int argc, char **argv) {
         TEST(a_wal_does_not_return_once_its_successor_has_joined),
         TEST(a_wal_that_lacks_applied_records_does_not_return),
         TEST(read_errors_of_running_members_pass),
+        TEST(read_errors_that_end_just_in_time_cost_no_table),
         TEST(two_damaged_tables_suffice_after_the_third_member_is_lost),
         TEST(one_intact_copy_of_each_entry_suffices),
         TEST(a_damaged_table_stays_while_nobody_can_replace_it),

@@ -23,6 +23,7 @@ static replog_status begin(struct table_check *c, replog_error *err) {
     buffer_free(&c->names);
     buffer_free(&c->position);
     c->name_at = c->offset = 0;
+    c->began_ms = clock_mono_ms();
     c->n_errors = r->damage.n_table_errors;
     replog_status status =
         r->io->disk->list(r->io->disk->ctx, r->store_space.dir.text, note_name, &c->names, err);
@@ -83,8 +84,10 @@ uint64_t table_check_step(struct table_check *c) {
     if (status == REPLOG_OK || c->has_passed) return 0;
     uint64_t patient_until_ms = c->since_ms + DAMAGE_PATIENCE_MS;
     now_ms = clock_mono_ms();
-    c->is_lasting = now_ms >= patient_until_ms;
+    /* The error of another reader may be as old as the round. */
+    uint64_t failed_ms = status == REPLOG_NOT_FOUND ? c->began_ms : now_ms;
+    c->is_lasting = failed_ms >= patient_until_ms;
     c->pause_ms = min_u64(max_u64(2 * c->pause_ms, FIRST_PAUSE_MS), MOST_PAUSE_MS);
     c->due_ms = min_u64(now_ms + c->pause_ms, c->is_lasting ? UINT64_MAX : patient_until_ms);
-    return c->due_ms - now_ms;
+    return max_u64(c->due_ms, now_ms) - now_ms;
 }

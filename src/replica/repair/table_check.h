@@ -14,6 +14,7 @@ struct table_check {
     bool has_passed;   /* it has read all, and no other reader has failed meanwhile */
 
     uint64_t due_ms, pause_ms;
+    uint64_t began_ms; /* of this round */
     uint64_t n_errors; /* of the readers, when this round began */
     bool is_running;
     struct buffer names; /* of the files, each with its NUL */
