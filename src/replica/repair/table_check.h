@@ -10,7 +10,7 @@
 struct table_check {
     struct replica *replica;
     uint64_t since_ms; /* the beginning of the doubt; 0: there is none */
-    bool is_lasting;   /* its last read has failed, at least DAMAGE_PATIENCE_MS after that */
+    bool is_lasting;   /* a read is known to have failed DAMAGE_PATIENCE_MS after that, or later */
     bool has_passed;   /* it has read all, and no other reader has failed meanwhile */
 
     uint64_t due_ms, pause_ms;
